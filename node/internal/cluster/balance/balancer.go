@@ -164,7 +164,9 @@ func (b *Balancer) recordResult(x handoverResult) {
 	to := handoverKey{x.local.ID, x.local.NodeOf(x.to)}
 	if x.succeeded {
 		delete(b.backoffs, to)
-		b.recordTransfer(to.node)
+		if to.shard != 0 {
+			b.recordTransfer(to.node)
+		}
 		return
 	}
 	pause := shard.RetryMove
@@ -236,13 +238,14 @@ func (b *Balancer) recordTransfer(node string) {
 }
 
 // incomingShards returns the number of shards that are being handed over to the node or just were.
+// The system shard takes no slot, and does not count.
 func (b *Balancer) incomingShards(node string, now time.Duration) int {
 	shards := 0
 	if x := b.pendingTransfers[node]; now < x.until {
 		shards = x.shards
 	}
-	for _, to := range b.inProgress {
-		if to == node {
+	for id, to := range b.inProgress {
+		if to == node && id != 0 {
 			shards++
 		}
 	}

@@ -14,7 +14,7 @@
 //  5. The shard has a replica on an idle node, and fewer than two on nodes that run Own.
 //  6. A node has clearly more replicas than another.
 //  7. An idle node comes before a node that runs Own.
-//  8. A node is the preferred owner of too many shards.
+//  8. A node is the preferred owner of too many or too few shards, not counting the system shard.
 //
 // Each rebalancing move decreases a cluster-wide sum, whichever nodes are away at the time, so no
 // shard is ever moved back and forth.

@@ -23,14 +23,9 @@ func (p *plan) under(n int) bool { return p.excess(n) < -p.tolerance() }
 func (p *plan) canTake(n int) bool { return p.excess(n)+p.ownerWeight <= p.tolerance() }
 func (p *plan) canGive(n int) bool { return p.excess(n)-p.ownerWeight >= -p.tolerance() }
 
-// tolerance is how far a node may be from its share: one shard, or just less than that beside idle
-// nodes, which must not keep even one.
-func (p *plan) tolerance() int {
-	if p.mixed {
-		return p.ownerWeight - 1
-	}
-	return p.ownerWeight
-}
+// tolerance is how far a node may be from its share: just less than one shard. A node whose share is one
+// shard thus gets work, and an idle node keeps none.
+func (p *plan) tolerance() int { return p.ownerWeight - 1 }
 
 // lead puts the preferred owner of shard s at the front of its new nodes, followed by the workers.
 // The current one stays, unless it is lost or idle, or another node would even out the preferred
@@ -45,16 +40,19 @@ func (p *plan) lead(s int, nodes []int) []int {
 			best = n
 		}
 	}
-	if slices.Contains(nodes, now) && (best < 0 || !p.yields(now, best)) {
+	if slices.Contains(nodes, now) && (best < 0 || !p.yields(s, now, best)) {
 		best = now
 	}
 	return inFront(slices.SortedStableFunc(slices.Values(nodes), p.byIdleness), best)
 }
 
-// yields reports whether node to should replace node from as a shard's preferred owner.
-func (p *plan) yields(from, to int) bool {
+// yields reports whether node to should replace node from as the preferred owner of shard s.
+func (p *plan) yields(s, from, to int) bool {
 	if p.nodes[from].lost() || p.byIdleness(to, from) < 0 {
 		return true
+	}
+	if s == 0 {
+		return false // Moving the system shard evens out no work.
 	}
 	relieves := p.over(from) && p.canTake(to)
 	return relieves || p.under(to) && p.canGive(from)

@@ -38,9 +38,9 @@ func (p *plan) workers(nodes []int) (sum int) {
 	return sum
 }
 
-// shared reports whether shard s counts when ownerships are divided. Beside idle nodes, only the
-// shards that a worker can work on count, which excludes the system shard.
-func (p *plan) shared(s int, nodes []int) bool { return !p.mixed || s > 0 && p.workers(nodes) > 0 }
+// shared reports whether shard s counts when ownerships are divided. The system shard runs no work, and
+// never counts. Beside idle nodes, only the shards that a worker can work on count.
+func (p *plan) shared(s int, nodes []int) bool { return s > 0 && (!p.mixed || p.workers(nodes) > 0) }
 
 // losesWorker reports whether moving a replica of shard s would leave the shard too few workers.
 func (p *plan) losesWorker(s, from, to int) bool {

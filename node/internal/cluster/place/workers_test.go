@@ -68,3 +68,20 @@ func TestNext_RandomIdleNodes(t *testing.T) {
 		}
 	}
 }
+
+// The user shards are divided evenly, whichever node owns the system shard.
+func TestNext_SystemShardIsNoWork(t *testing.T) {
+	for nodes := 3; nodes <= 12; nodes++ {
+		for shards := nodes; shards <= 2*nodes; shards++ {
+			c := newCluster(nodes, 1, shards+1)
+			c.settle(t)
+			owned := make([]int, nodes)
+			for _, s := range c.Shards[1:] {
+				owned[slices.IndexFunc(c.Nodes, func(n Node) bool { return n.ID == s.Nodes[0] })]++
+			}
+			if slices.Max(owned)-slices.Min(owned) > 1 {
+				t.Errorf("%d nodes, %d shards: got the split %v, want it even", nodes, shards, owned)
+			}
+		}
+	}
+}
