@@ -22,14 +22,14 @@ type budget struct {
 	used  map[kindShard]int
 }
 
-// take admits a delivery to a shard until release is called, or returns errCrowded.
+// take admits a delivery to a shard until release is called, or returns errBehindOthers.
 func (b *budget) take(q *pb.Request, shard, limit int) (release func(), _ error) {
 	to := kindShard{kind: q.Messages[0].Kind, shard: shard, retry: q.Messages[0].Failures > 0}
 	cost := 1 + q.SizeVT()/bytesPerCost
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.used[to] > limit-b.total-cost {
-		return nil, errCrowded
+		return nil, errBehindOthers
 	}
 	b.addLocked(to, cost)
 	return func() {

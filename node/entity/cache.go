@@ -42,9 +42,7 @@ type cell struct {
 	active  atomic.Pointer[activation] // set only with the turn; may be nil
 	running atomic.Pointer[invocation] // nil between handlers
 	queue   queue
-	// messageTurn has an element while a message waits for the turn or has it. A call therefore waits
-	// for at most one message.
-	messageTurn chan struct{}
+	inbox   inbox
 	// noSpace gives each handler its own batch, so that refused changes do not fail reads and deletions.
 	noSpace atomic.Bool
 
@@ -64,7 +62,7 @@ func (c *cache) acquire(key string, users int) (*cell, error) {
 	x := c.cells[key]
 	switch {
 	case x == nil:
-		x = &cell{key: strings.Clone(key), turn: make(chan struct{}, 1), messageTurn: make(chan struct{}, 1)}
+		x = &cell{key: strings.Clone(key), turn: make(chan struct{}, 1)}
 		c.cells[x.key] = x
 	case x.users == 0:
 		c.unlistLocked(x)

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	mathrand "math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -80,7 +79,7 @@ func (k *kind) retry(ctx context.Context, key string, q *pb.Request) (*pb.Reply,
 		}
 		pause = syncx.Backoff(pause, minCallPause, maxCallPause)
 		select {
-		case <-time.After(pause - mathrand.N(pause/2)):
+		case <-time.After(syncx.Jitter(pause)):
 		case <-drainingOf(ctx):
 			return nil, fmt.Errorf("%w: %w: %w", node.ErrNoQuorum, call.ErrDraining, errorOf(reply, nil))
 		case <-ctx.Done(): // The context's cause may be the outcome of another call, so it is left out.
@@ -107,8 +106,10 @@ func exchange(ctx context.Context, method call.Method[[]byte, []byte], target ca
 // A caller numbers the calls of one opened Kind, and tells the holder which results it no longer
 // needs. An entity's record thus has about one result for each call in progress, at any rate of calls.
 //
-// Calls to one key that overlap get different lanes, and a result replaces the previous result of its
-// lane. The floor removes the results of lanes that have fallen out of use.
+// A lane is a small number that a call reserves until it returns, so calls to one key that overlap have
+// different lanes. A new call in a lane proves that the previous call has returned, and its result
+// replaces that call's result. The floor is the number of the oldest call in progress. It removes the
+// results of lanes that have fallen out of use.
 type caller struct {
 	id []byte
 

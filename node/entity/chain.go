@@ -39,8 +39,7 @@ func (k *kind) link(ctx context.Context, key string, q *pb.Request) error {
 	q.Runs, q.Cause = append(slices.Clone(outer.Runs), inv.run), outer.Cause
 	deadline, ok := ctx.Deadline()
 	q.Detached = outer.Detached || !ok || deadline.After(inv.deadline)
-	// The holder normally detects cycles. The caller does so while a holder may run release 0.3.0.
-	if err := k.cycleIn(q, key); err != nil && !k.upgraded() {
+	if err := k.checkCycleForOldHolder(q, key); err != nil {
 		return err
 	}
 	if len(q.Chain) >= maxChain {

@@ -22,8 +22,8 @@ const (
 )
 
 const (
-	// maxCrowdedPause limits the backoff of the pairs that wait for a backup or for other pairs.
-	maxCrowdedPause = 5 * time.Second
+	// maxWaitingPause limits the backoff of the pairs that wait for a backup or for other pairs.
+	maxWaitingPause = 5 * time.Second
 	// undeliverableAfter is how long a pair may fail to reach its receiver before that is reported.
 	undeliverableAfter = 30 * time.Second
 )
@@ -197,8 +197,8 @@ func (p *pair) fail(m *queuedMessage, err error) {
 func (p *pair) postpone(m *queuedMessage, err error) {
 	t := p.outbox.t
 	t.messages.retried.Add(1)
-	if errors.Is(err, errPaused) || errors.Is(err, errCrowded) {
-		p.pause, p.stalled = syncx.Backoff(p.pause, minMessageBackoff, maxCrowdedPause), time.Time{}
+	if errors.Is(err, errPaused) || errors.Is(err, errBehindOthers) {
+		p.pause, p.stalled = syncx.Backoff(p.pause, minMessageBackoff, maxWaitingPause), time.Time{}
 	} else {
 		p.pause = syncx.Backoff(p.pause, minCallPause, maxCallPause)
 	}

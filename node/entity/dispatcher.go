@@ -34,12 +34,18 @@ type dispatcher struct {
 	weight    atomic.Int64 // of the queued messages
 	backlog   atomic.Int64 // counts the messages that are known to be stored
 	remover   *remover
-	receivers throttle[address]
+	receivers throttle[receiver]
 	shards    throttle[kindShard]
 	slow      base.Quota
 
 	mu      sync.Mutex // guards targets
 	targets map[string]*remoteKind
+}
+
+// A receiver names the line for either the first attempts or the retries to one entity.
+type receiver struct {
+	address
+	retry bool
 }
 
 type kindShard struct {
@@ -74,10 +80,11 @@ func (c *dispatcher) close() {
 // dispatch starts a pair's next attempt once the limits allow it. It does not block.
 func (c *dispatcher) dispatch(p *pair) {
 	shard := kindShard{p.to.kind, c.n.Shard(p.to.key).ID(), p.pause > 0}
-	c.receivers.enter(p.to, func() {
+	to := receiver{p.to, p.failing}
+	c.receivers.enter(to, func() {
 		c.shards.enter(shard, func() {
 			c.tasks.Go(func() { // Stops at the attempt's timeout, or with its ownership.
-				defer c.receivers.leave(p.to)
+				defer c.receivers.leave(to)
 				defer c.occupy(shard)()
 				p.attempt()
 			})

@@ -19,11 +19,11 @@ var (
 	// not done.
 	ErrCycle = errors.New("the calls form a cycle")
 
-	errNilNode   = fmt.Errorf("%w: the node is nil", node.ErrInvalid)
-	errMoving    = errors.New("the key is moving to another holder")
-	errStale     = errors.New("the entity's record has changed since it was loaded")
-	errCrowded   = errors.New("other messages have to be delivered first")
-	errNeedsRoom = errors.New("a full backlog has refused a message of the handler")
+	errNilNode      = fmt.Errorf("%w: the node is nil", node.ErrInvalid)
+	errMoving       = errors.New("the key is moving to another holder")
+	errStale        = errors.New("the entity's record has changed since it was loaded")
+	errBehindOthers = errors.New("other messages have to be delivered first")
+	errNeedsRoom    = errors.New("a full backlog has refused a message of the handler")
 )
 
 // maxErrorText is the length to which the text of an error is cut.
@@ -34,7 +34,7 @@ func codedErrors() []error {
 	return []error{
 		ErrCycle, call.ErrPanic, node.ErrTooLarge, node.ErrBadValue, node.ErrUnknown,
 		node.ErrInvalid, node.ErrNoSpace, node.ErrOverloaded, call.ErrNoHandler, node.ErrNoQuorum,
-		errPaused, errCrowded, errNeedsRoom,
+		errPaused, errBehindOthers, errNeedsRoom,
 	}
 }
 
@@ -55,7 +55,7 @@ func notDone(err error) *pb.Reply {
 	if reply := errorReply(pb.Reply_REFUSED, err, ErrCycle, node.ErrBadValue, node.ErrInvalid, node.ErrNoSpace, node.ErrOverloaded); len(reply.Codes) > 0 {
 		return reply
 	}
-	return errorReply(pb.Reply_RETRY, err, call.ErrNoHandler, errPaused, errCrowded)
+	return errorReply(pb.Reply_RETRY, err, call.ErrNoHandler, errPaused, errBehindOthers)
 }
 
 // failure encodes the error of a handler. A transient error is no answer, and must not be recorded.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
-	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/codec"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/bridge"
@@ -102,9 +101,6 @@ func methodOf(kind string, p call.Propagator) call.Method[[]byte, []byte] {
 
 // calls returns the internal form of the kind's target.
 func (k *kind) calls() *delivery.Target { return (*delivery.Target)(k.target.CallTarget()) }
-
-// upgraded reports whether the cluster's format allows messages, and what was added with them.
-func (k *kind) upgraded() bool { return k.n.ClusterFormat() >= base.MessagesFormat }
 
 // topic names a kind's method of package call, and its topic for node.Node.Ask.
 func topic(kind string) string { return "oarlock/entity/" + kind }

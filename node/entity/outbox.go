@@ -43,6 +43,7 @@ type pair struct {
 	pairKey
 	outbox  *outbox
 	pause   time.Duration // after the last attempt
+	failing bool          // the first message has failed at the receiver
 	stalled time.Time     // the start of the attempts that have not reached the receiver, or zero
 
 	verify    atomic.Bool // an operator may have seen the messages, and discarded some
@@ -127,7 +128,7 @@ func (o *outbox) add(m *queuedMessage) {
 	}
 	p := o.pairs[key]
 	if p == nil {
-		p = &pair{pairKey: key, outbox: o}
+		p = &pair{pairKey: key, outbox: o, failing: m.Failures > 0}
 		p.verify.Store(inherited)
 		o.pairs[key] = p
 		o.t.dispatcher.dispatch(p)
@@ -181,6 +182,7 @@ func (p *pair) advance(done int) {
 		return
 	}
 	p.dropLocked(done)
+	p.failing = len(p.queue) > 0 && p.queue[0].Failures > 0
 	if done > 0 && p.weight < o.t.dispatcher.limits.pair {
 		p.needsRoom.Store(false)
 	}

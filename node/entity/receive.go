@@ -21,7 +21,8 @@ type reception struct {
 	completed []bool
 	// first is the activation of the first message. The later messages must use it too, so that they
 	// fail if that message does.
-	first *activation
+	first   *activation
+	arrival *arrival // of the current message in the inbox
 }
 
 // receive answers a delivery.
@@ -70,21 +71,9 @@ func (t *ownership) receive(ctx context.Context, key string, q *pb.Request) (don
 	return (&reception{job: j, messages: q.Messages, completed: completed}).run()
 }
 
-// run returns how many of the messages are done. It stops at the first failure, and leaves most of the
-// attempt's time to the last handler that it starts.
-func (r *reception) run() (done int, err error) {
-	var last *batch
-	for enough := timeLeft(r.ctx) / 10 * 9; done < len(r.messages); done++ {
-		if done > 0 && (timeLeft(r.ctx) < enough || r.t.steady.Err() != nil) {
-			break
-		}
-		var b *batch
-		b, err = r.runOne(done)
-		if err != nil {
-			break
-		}
-		last = b
-	}
+// run returns how many of the messages are done.
+func (r *reception) run() (int, error) {
+	done, last, err := r.runHandlers()
 	if last != nil {
 		if err := last.await(r.ctx); err != nil {
 			return 0, err
@@ -93,34 +82,54 @@ func (r *reception) run() (done int, err error) {
 	return done, err
 }
 
+// runHandlers returns how many handlers have succeeded, and the write of the last of them. It stops at the
+// first failure, and leaves most of the attempt's time to the last handler that it starts.
+func (r *reception) runHandlers() (done int, last *batch, _ error) {
+	defer func() { r.cell.inbox.leave(r.arrival) }()
+	for enough := timeLeft(r.ctx) / 10 * 9; done < len(r.messages); done++ {
+		if done > 0 && (timeLeft(r.ctx) < enough || r.t.steady.Err() != nil) {
+			break
+		}
+		b, err := r.runOne(done)
+		if err != nil {
+			return done, last, err
+		}
+		last = b
+	}
+	return done, last, nil
+}
+
 // runOne gives message i its turn.
 func (r *reception) runOne(i int) (*batch, error) {
-	if err := r.awaitOtherMessages(); err != nil {
+	if err := r.awaitOtherMessages(r.messages[i]); err != nil {
 		return nil, err
 	}
-	defer func() { <-r.cell.messageTurn }()
 	op := r.t.operation(r.messages[i].Operation)
 	b, _, err := r.takeTurn(op, func(a *activation) (change, error) { return r.accept(a, op, i) })
 	return b, err
 }
 
-// awaitOtherMessages takes the cell's messageTurn. It gives up while the handler would still have most
+// awaitOtherMessages waits until the inbox admits m. It gives up while the handler would still have most
 // of its time.
-func (r *reception) awaitOtherMessages() error {
+func (r *reception) awaitOtherMessages(m *pb.Message) error {
+	// The previous message leaves only now. Otherwise a retry would run between any two messages.
+	previous := r.arrival
+	r.arrival = r.cell.inbox.enter(m.Failures > 0)
+	r.cell.inbox.leave(previous)
 	select {
-	case r.cell.messageTurn <- struct{}{}:
+	case <-r.arrival.ready:
 		return nil
 	default:
 	}
 	select {
-	case r.cell.messageTurn <- struct{}{}:
+	case <-r.arrival.ready:
 		return nil
 	case <-r.t.draining:
 		return errMoving
 	case <-r.ctx.Done():
 		return errQueued
 	case <-time.After(timeLeft(r.ctx) / 4):
-		return errCrowded
+		return errBehindOthers
 	}
 }
 

@@ -41,7 +41,7 @@ type schedule struct {
 	next     int64
 	rescanAt time.Time
 	pause    time.Duration // before the rescan that a failure asks for
-	problemd bool          // there was such a failure since the last rescan
+	failed   bool          // there was such a failure since the last rescan
 	// running has the keys whose alarms run. A value other than never is the time of an entry that
 	// was passed over meanwhile.
 	running map[string]int64
@@ -76,10 +76,10 @@ func (s *schedule) takeDue() (from int64, wait time.Duration) {
 	defer s.mu.Unlock()
 	now := time.Now()
 	if !now.Before(s.rescanAt) {
-		if !s.problemd {
+		if !s.failed {
 			s.pause = 0
 		}
-		s.next, s.rescanAt, s.problemd = beginning, now.Add(rescanInterval), false
+		s.next, s.rescanAt, s.failed = beginning, now.Add(rescanInterval), false
 	}
 	wait = time.Duration(s.next - now.UnixNano())
 	if wait > 0 {
@@ -95,14 +95,7 @@ func (s *schedule) notify(at int64) {
 	defer s.mu.Unlock()
 	if at != 0 && at < s.next {
 		s.next = at
-		s.signal()
-	}
-}
-
-func (s *schedule) signal() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
+		syncx.Wake(s.wake)
 	}
 }
 
@@ -153,7 +146,7 @@ func (s *schedule) start(ctx context.Context, w keyspace.Wake) {
 		return
 	}
 	select {
-	case s.t.alarmSlots <- struct{}{}:
+	case s.t.alarmPermits <- struct{}{}:
 	case <-ctx.Done():
 		return
 	}
@@ -174,13 +167,13 @@ func (s *schedule) fire(ctx context.Context, w keyspace.Wake) error {
 		err := s.t.fire(w)
 		lasting := errors.Is(err, node.ErrBadValue) || errors.Is(err, node.ErrNoSpace)
 		final := err == nil || lasting || retries == quickRetries
-		if final || !syncx.Sleep(ctx, retryInterval<<retries) {
+		if final || !syncx.Sleep(ctx, syncx.Jitter(retryInterval<<retries)) {
 			return err
 		}
 	}
 }
 
-// claim reports whether no alarm of the key is running, so that an entity takes at most one slot.
+// claim reports whether no alarm of the key is running, so that an entity takes at most one permit.
 func (s *schedule) claim(w keyspace.Wake) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,17 +186,17 @@ func (s *schedule) claim(w keyspace.Wake) bool {
 }
 
 func (s *schedule) finish(key string, err error) {
-	<-s.t.alarmSlots
+	<-s.t.alarmPermits
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
 		s.next = min(s.next, s.running[key])
-	} else if !s.problemd {
-		s.problemd, s.pause = true, syncx.Backoff(s.pause, retryInterval, maxRescanPause)
+	} else if !s.failed {
+		s.failed, s.pause = true, syncx.Backoff(s.pause, retryInterval, maxRescanPause)
 		s.rescanAt = time.Now().Add(s.pause)
 	}
 	delete(s.running, key)
-	s.signal()
+	syncx.Wake(s.wake)
 }
 
 // records yields the records with from <= key < to. Unlike a node.Listing, it reads each page at the

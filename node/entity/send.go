@@ -3,15 +3,12 @@ package entity
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	"github.com/oarlock/oarlock/node/internal/base"
-	delivery "github.com/oarlock/oarlock/node/internal/client/call"
 )
 
 // The limits of the messages of one run of a handler, which must fit into one transaction.
@@ -29,9 +26,8 @@ func send(ctx context.Context, m *pb.Message) error {
 		return errOutsideHandler
 	}
 	t := inv.t
-	if !t.upgraded() {
-		return delivery.Transient(fmt.Errorf("%w: messages need cluster format %d, but it is %d: finish the upgrade",
-			errors.ErrUnsupported, base.MessagesFormat, t.n.ClusterFormat()))
+	if err := t.checkMessagesFormat(); err != nil {
+		return err
 	}
 	if err := checkSize("message", len(m.Body), MaxMessage); err != nil {
 		return err

@@ -17,17 +17,17 @@ import (
 // A server is one running call of Serve.
 type server struct {
 	*kind
-	cache      *cache
-	alarmSlots chan struct{}
-	ownerships sync.Map // from a node.Hold to its *ownership
-	dispatcher *dispatcher
-	problems   *problems
-	pauses     sync.Map // from a shard's ID to its *pause
-	pins       pins
-	incoming   budget
-	handlers   *syncx.Gate // counts the jobs, also those that a handover has evicted
-	beforeStop syncx.Hooks
-	tasks      syncx.Tasks
+	cache        *cache
+	alarmPermits chan struct{} // has an element for each running alarm
+	ownerships   sync.Map      // from a node.Hold to its *ownership
+	dispatcher   *dispatcher
+	problems     *problems
+	pauses       sync.Map // from a shard's ID to its *pause
+	pins         pins
+	incoming     budget
+	handlers     *syncx.Gate // counts the jobs, also those that a handover has evicted
+	beforeStop   syncx.Hooks
+	tasks        syncx.Tasks
 }
 
 // An ownership is the time for which a server has one shard or partition.
@@ -59,7 +59,7 @@ type lifetime struct {
 
 func newServer(k *kind) *server {
 	return &server{
-		kind: k, cache: newCache(k.opts.MaxMemory), alarmSlots: make(chan struct{}, k.opts.MaxAlarms),
+		kind: k, cache: newCache(k.opts.MaxMemory), alarmPermits: make(chan struct{}, k.opts.MaxAlarms),
 		problems: newProblems(k), handlers: syncx.NewGate(),
 	}
 }

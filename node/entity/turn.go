@@ -13,6 +13,9 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
+// Each key has one turn: the exclusive right to run a handler and to change the entity in memory. Calls,
+// messages and alarms wait for the turn in order, and pass it on before their writes have committed.
+
 var (
 	errQueued      = errors.New("earlier calls to the entity are still running")
 	errBusy        = fmt.Errorf("%w: earlier calls to the entity leave no time before the deadline", node.ErrOverloaded)

@@ -1,0 +1,53 @@
+package entity
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A healthy sender's messages wait for one retry, however many senders keep failing slowly.
+func TestDelivery_FirstAttemptsBeforeRetries(t *testing.T) {
+	const slow = 5 * time.Second
+	for _, senders := range []int{10, maxSendingPerReceiver + 20} {
+		t.Run(fmt.Sprint(senders), func(t *testing.T) {
+			setup{}.run(t, func(t *testing.T, r *rig) {
+				for i := range senders {
+					r.do(fmt.Sprint(i), r.send("b", steps(sleep(slow), add(-100))))
+				}
+				time.Sleep(time.Duration(senders+2) * slow)
+				for round := range 3 {
+					r.do("healthy", r.send("b", slices.Repeat([]script{add(1)}, 5)...))
+					r.await("b", account{Balance: 5 * (round + 1)}, slow+time.Second)
+					time.Sleep(time.Second)
+				}
+			})
+		})
+	}
+}
+
+// Under an endless stream of first attempts, slow retries run, but only for their share of the time.
+func TestInbox_RetriesDoNotStarve(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b inbox
+		b.enter(false)
+		b.enter(true)
+		b.leave(b.enter(true)) // This message gives up.
+		retries := 0
+		for began := time.Now(); time.Since(began) < 100*time.Second; {
+			current := b.admitted
+			if current.retry {
+				retries++
+				time.Sleep(time.Second)
+			}
+			time.Sleep(time.Millisecond)
+			b.enter(current.retry)
+			b.leave(current)
+		}
+		if want := 100 / retryShare; retries != want {
+			t.Errorf("got %d retries of 1 s in 100 s, want %d", retries, want)
+		}
+	})
+}
