@@ -18,7 +18,7 @@ const recordGrace = 30 * time.Second
 var errRelease = errors.New("release the job")
 
 // attempt runs the oldest due time if that has passed at now. A node that was fit and has become
-// unfit while it waited for its turn gives that turn up.
+// unfit while it waited for the job releases the job.
 //
 // All attempts of a schedule hold the same RunOnce job. The job makes them exclusive, supplies the
 // token and makes Shutdown wait. It is never completed: the completion is the move of the cursor,

@@ -107,9 +107,8 @@ func (l *timeline) replace(st *state, start time.Time) {
 		l.add(p)
 	}
 	l.applyFrom(start)
-	// Release 0.2.0 ignores periods, so move the cursor if that alone excludes the past.
-	if next := l.dueTimes(st)(st.Cursor); !overdue && st.Attempt.Count == 0 && !next.IsZero() {
-		st.Cursor = latest(st.Cursor, earliest(start, next.Add(-1)))
+	if !overdue {
+		l.moveCursorForOldNodes(st, start)
 	}
 	l.writeTo(st)
 }

@@ -3,7 +3,10 @@ package cron
 import (
 	"cmp"
 	"errors"
+	"hash/crc32"
 	"log/slog"
+	"math"
+	"math/rand/v2"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
@@ -44,9 +47,9 @@ type Options struct {
 	// Zero means no limit, so a failing due time holds up the later ones.
 	MaxFailures int
 	// Backoff is the delay after the first failure of a due time. It doubles with each further
-	// failure, up to MaxBackoff. Zero means 1 s.
+	// failure, up to MaxBackoff. Jitter then adds up to a fifth. Zero means 1 s.
 	Backoff time.Duration
-	// MaxBackoff is the longest delay, at least Backoff. Zero means 5 min, or Backoff if longer.
+	// MaxBackoff ends the doubling, and is at least Backoff. Zero means 5 min, or Backoff if longer.
 	MaxBackoff time.Duration
 	// AfterAttempt, if not nil, is called after each attempt on this node. A nil error means that
 	// the completion is recorded. Otherwise the error is the function's, or wraps node.ErrFenced if
@@ -101,4 +104,12 @@ func (o *Options) backoff(failures int) time.Duration {
 		d += min(d, o.MaxBackoff-d)
 	}
 	return d
+}
+
+// withJitter lengthens the delay after a failed attempt by up to a fifth. All nodes compute the same
+// result. With independent random numbers, the shortest delay would win, and little jitter would remain.
+func withJitter(d time.Duration, schedule string, attempt node.Token) time.Duration {
+	random := rand.New(rand.NewPCG(uint64(crc32.ChecksumIEEE([]byte(schedule))), uint64(attempt)))
+	most := min(d/5, math.MaxInt64-d)
+	return d + time.Duration(random.Int64N(int64(most)+1))
 }

@@ -134,10 +134,7 @@ func (r *runner) watch(ctx context.Context, changed chan<- struct{}) {
 			if err != nil && ctx.Err() == nil {
 				r.opts.Logger.Debug("cron watch ended", "err", err) // step reports lasting errors
 			}
-			select {
-			case changed <- struct{}{}:
-			default:
-			}
+			syncx.Wake(changed)
 		}
 		syncx.Sleep(ctx, retryDelay)
 	}
@@ -277,7 +274,7 @@ func (r *runner) backoffLeft(a attempt) time.Duration {
 	if r.failed != a.Token {
 		r.failed, r.failedAt = a.Token, time.Now()
 	}
-	return r.opts.backoff(a.Failures) - time.Since(r.failedAt)
+	return withJitter(r.opts.backoff(a.Failures), r.store.prefix, a.Token) - time.Since(r.failedAt)
 }
 
 // permanent reports whether repeating the call that returned err cannot help.

@@ -11,7 +11,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 // The records of a schedule are keyPrefix + escaped name + "/" + stateKey, and the same with
@@ -133,12 +132,7 @@ func (s store) readStored(ctx context.Context) (snapshot, error) {
 }
 
 // encode returns the state in the form that the cluster's format has.
-func (s store) encode(st state) ([]byte, error) {
-	if s.node.ClusterFormat() < base.CronDetailsFormat {
-		st.LastDate, st.Earlier, st.History = "", nil, nil
-	}
-	return json.Marshal(st)
-}
+func (s store) encode(st state) ([]byte, error) { return json.Marshal(s.withoutNewFields(st)) }
 
 // create stores a new schedule, unless another node was faster.
 func (s store) create(ctx context.Context, st *state) error {

@@ -129,14 +129,6 @@ func (l *timeline) repeatsDate(st *state, t time.Time) bool {
 	return d <= l.lastDate(st) && t.Equal(l.own.onlyOn(d))
 }
 
-// lastDate returns st.LastDate, or infers it for a record that release 0.2.0 wrote.
-func (l *timeline) lastDate(st *state) date {
-	if st.LastDate != "" || st.LastScheduled.IsZero() {
-		return st.LastDate
-	}
-	return series{loc: l.storedZone}.dateOf(st.LastScheduled)
-}
-
 // applyFrom makes the own schedule apply from start at the latest. A change that was stored under a
 // clock that was ahead would otherwise keep the old schedule in force.
 func (l *timeline) applyFrom(start time.Time) {
