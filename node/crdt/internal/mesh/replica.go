@@ -12,6 +12,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/crdt/internal/state"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // A Replica is one node's copy of a value. It is safe for concurrent use.
@@ -154,8 +155,5 @@ func (r *Replica) notifyLocked() {
 }
 
 func (r *Replica) signal() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	syncx.Wake(r.wake)
 }

@@ -129,10 +129,7 @@ func (b *Bootstrapper) Answer(q *wire.PlanRequest) (*wire.PlanReply, error) {
 		return nil, &rpc.RemoteError{Code: wire.CodeClosing, Text: "this node already knows of a cluster, or is still looking for one"}
 	}
 	if accepted {
-		select {
-		case b.planStored <- struct{}{}:
-		default:
-		}
+		syncx.Wake(b.planStored)
 	}
 	return reply, nil
 }
