@@ -37,6 +37,9 @@ type Config struct {
 	// of Raft members. They are tried at once and then indefinitely, at intervals that grow to 15
 	// seconds. Peers is never called under a lock, and must not block.
 	Peers func() []string
+	// Redial, if set, is asked before each attempt to reach a failed member at its last address, and
+	// false skips that attempt. Redial is never called under a lock, and must not block.
+	Redial func(id string) bool `json:"-"`
 	// Lookup resolves a DNS name to IP addresses. Nil means net.DefaultResolver.
 	Lookup func(ctx context.Context, host string) ([]string, error)
 	// Transport carries the gossip, as packets and as transport.Gossip connections. The caller
@@ -129,6 +132,9 @@ func (c Config) withDefaults() Config {
 	c.ProbeTimeout = cmp.Or(c.ProbeTimeout, min(defaultProbeTimeout, c.ProbeInterval/2))
 	if c.Lookup == nil {
 		c.Lookup = net.DefaultResolver.LookupHost
+	}
+	if c.Redial == nil {
+		c.Redial = func(string) bool { return true }
 	}
 	if c.Peers == nil {
 		c.Peers = func() []string { return nil }

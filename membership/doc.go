@@ -31,6 +31,7 @@
 // [Config.Join], [Config.Peers] and the last addresses of failed members are retried for as long as
 // the node runs. While the node is alone they are tried every second, with growing pauses for
 // Peers, and otherwise every 15 seconds. So a partition of any length heals once the network does.
+// [Config.Redial] can spare the failed members that are not expected back.
 //
 // A join through Config.Join reaches whichever node is at the address. Otherwise a member that lost
 // its disk and knows no peers would wait for enough others like it to bootstrap a second cluster.

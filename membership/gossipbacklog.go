@@ -67,7 +67,7 @@ func (b *backlog) limitRepeats() {
 // trim drops messages from the time of an overflow until the exchange.
 //
 // memberlist sends and keeps the largest of the least sent messages, so this node's own refutation or
-// leave may not have had a turn. trim puts each such message at the front of the queue once. It then
+// leave may not have been sent. trim puts each such message at the front of the queue once. It then
 // returns true, and the caller must send a round before larger messages arrive.
 func (b *backlog) trim() (urgent bool) {
 	if b.queue == nil {

@@ -31,7 +31,7 @@ func (g *gossip) spread(t *table, done <-chan struct{}) {
 	for quiet, busy := 0, 0; ; busy++ {
 		changed, interval := t.changes(), gossipInterval
 		var urgent <-chan struct{}
-		if tuning := g.transport.tuning(); tuning.crowded && (busy >= fastRounds || g.backlog.overflowed.Load()) {
+		if tuning := g.transport.tuning(); tuning.large && (busy >= fastRounds || g.backlog.overflowed.Load()) {
 			interval, urgent = interval*tuning.stretch, g.ownNews
 		}
 		if g.backlog.overflowed.Load() {
@@ -50,7 +50,7 @@ func (g *gossip) spread(t *table, done <-chan struct{}) {
 		default:
 		}
 		sendRound(g.list)
-		if g.transport.tuning().crowded && g.backlog.trim() {
+		if g.transport.tuning().large && g.backlog.trim() {
 			sendRound(g.list)
 		}
 		select {

@@ -180,7 +180,7 @@ func (m *Membership) Leave(ctx context.Context) error {
 	err := m.publishLocked(rec)
 	// Gossip can lose the record in queues that overflow, or among members that are leaving too.
 	alsoLeaves := func(p Member) bool { return p.State == Alive && p.Leaves && p.ID != rec.ID }
-	if m.tuning().crowded || len(m.Select(alsoLeaves)) > 0 {
+	if m.tuning().large || len(m.Select(alsoLeaves)) > 0 {
 		m.wg.Go(func() { _ = m.resync() }) // Stops at Close, which waits for it.
 	}
 	<-m.updateSem

@@ -78,7 +78,8 @@ func (m *Membership) rejoinFailed(ctx context.Context, peers *peerBackoff, seeds
 		_, addr := parseTarget(x)
 		return slices.Contains(seeds, addr)
 	})
-	m.join(ctx, gone, nil)
+	slices.Sort(gone)
+	m.join(ctx, slices.Compact(gone), nil)
 }
 
 // A peerBackoff decides when Config.Peers are tried. While other nodes are up, rounds are rare and
@@ -129,10 +130,16 @@ func (m *Membership) alone() bool { return !m.table.anyPeerUp() }
 
 // failedTargets returns the last addresses of a random sample of the members that are down. The
 // sample is small in a large cluster, where many nodes take one and each exchange lists all members.
-func (m *Membership) failedTargets() []string {
+func (m *Membership) failedTargets() (targets []string) {
 	_, down := m.table.peers()
 	rand.Shuffle(len(down), func(i, j int) { down[i], down[j] = down[j], down[i] })
-	return down[:min(len(down), m.tuning().failedTargets)]
+	limit := m.tuning().failedTargets
+	for _, p := range down {
+		if len(targets) < limit && m.config.Redial(p.id) {
+			targets = append(targets, p.target)
+		}
+	}
+	return targets
 }
 
 // resolve replaces each DNS name with all its addresses. If a name cannot be resolved, resolve sets

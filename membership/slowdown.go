@@ -48,7 +48,7 @@ func (c *liveCount) add(n int64) {
 
 // A tuning has the timings of gossip for a size of the cluster and a Config.Slack.
 type tuning struct {
-	crowded bool
+	large   bool          // the cluster has so many members that gossip slows down
 	stretch time.Duration // factor of the intervals of probes, and of rounds while there is much news
 	gather  time.Duration // see gatherChanges
 	// grace is added to the timeouts of streams. memberlist repeats an unanswered probe over a stream
@@ -63,7 +63,7 @@ func tuningFor(slowdown int, slack time.Duration) tuning {
 	const indirectChecks = 3 // memberlist's default
 	steps := time.Duration(slowdown - 1)
 	return tuning{
-		crowded: steps > 0, stretch: steps + 1, gather: steps * gossipInterval, grace: steps*gracePerSlowdown + slack,
+		large: steps > 0, stretch: steps + 1, gather: steps * gossipInterval, grace: steps*gracePerSlowdown + slack,
 		indirectChecks: max(indirectChecks/slowdown, 1),
 		suspectPings:   maxSuspectPings / slowdown,
 		failedTargets:  maxFailedTargets / (slowdown * slowdown),

@@ -100,9 +100,12 @@ func (t *table) anyPeerUp() bool {
 	return false
 }
 
-// peers returns the addresses of the other members that are up, and the targets (see formatTarget)
-// of those that went down without leaving.
-func (t *table) peers() (up, down []string) {
+// A failedPeer is a member that is down. Its target comes from formatTarget.
+type failedPeer struct{ id, target string }
+
+// peers returns the addresses of the other members that are up, and those members that went down
+// without leaving.
+func (t *table) peers() (up []string, down []failedPeer) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, e := range t.entries {
@@ -112,7 +115,7 @@ func (t *table) peers() (up, down []string) {
 			up = append(up, e.Addr)
 		case !e.leaving && !foreign:
 			// Members of other clusters are not contacted.
-			down = append(down, formatTarget(e.recipient(), e.Addr))
+			down = append(down, failedPeer{e.ID, formatTarget(e.recipient(), e.Addr)})
 		}
 	}
 	return up, down

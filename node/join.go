@@ -137,6 +137,7 @@ func (n *Node) raftConfig(plan *wire.Plan) raft.Config {
 // startClusterTasks starts the goroutines that run this node's part of the cluster. All of them
 // stop when the node's context ends.
 func (n *Node) startClusterTasks(cl *cluster) {
+	n.peers.TrackDepartures(cl.Nodes)
 	cl.shards.Run()
 	n.start(cl.renewer.Run)
 	n.start(n.net.fitness.Run)

@@ -79,7 +79,8 @@ func (m *Monitor) peersLocked(now time.Time) (peers []membership.Member) {
 		}
 		return peers
 	}
-	peers = choosePeers(gossip.Members(), m.rt.ID.Node, func(id string) bool { return links[id] != nil && now.Sub(links[id].answered) < fresh })
+	members := slices.DeleteFunc(gossip.Members(), func(p membership.Member) bool { return m.peers.BackedOff(p.ID) })
+	peers = choosePeers(members, m.rt.ID.Node, func(id string) bool { return links[id] != nil && now.Sub(links[id].answered) < fresh })
 	peers = peers[:min(len(peers), maxPeers/min(m.crowding(), 2))]
 	m.chosen, m.chosenAt = nil, now
 	for _, p := range peers {

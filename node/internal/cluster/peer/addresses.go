@@ -2,7 +2,10 @@ package peer
 
 import (
 	"context"
+	"maps"
+	"slices"
 
+	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 )
@@ -29,15 +32,17 @@ func (c *Client) saveAddresses(peers map[string]string) {
 
 // RememberAddresses keeps the address file up to date until ctx ends.
 func (c *Client) RememberAddresses(ctx context.Context, cluster string, withReplicas func() []string) {
+	expired := func(id string) bool { return c.departedFor(id, departedLifetime) }
 	save := func() {
-		c.saveAddresses(datadir.MergeAddresses(c.Known.Peers(), c.Gossip.Members(), c.rt.ID.Node, cluster, withReplicas()))
+		remembered := c.Known.Peers()
+		maps.DeleteFunc(remembered, func(id, _ string) bool { return expired(id) && !c.stranded() })
+		members := slices.DeleteFunc(c.Gossip.Members(), func(m membership.Member) bool { return expired(m.ID) })
+		c.saveAddresses(datadir.MergeAddresses(remembered, members, c.rt.ID.Node, cluster, withReplicas()))
 	}
 	for wait := datadir.AddressSaveDelay; ; wait = datadir.AddressSaveInterval {
 		changed := c.Gossip.Changed()
 		save()
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !syncx.SleepOrWake(ctx, changed, departedLifetime/10) {
 			return
 		}
 		if !syncx.Sleep(ctx, wait) {

@@ -74,13 +74,6 @@ func LoadAddresses(d *Dir) (*AddressBook, error) {
 	return a, nil
 }
 
-// All returns the addresses of the other nodes.
-func (a *AddressBook) All() []string {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return slices.Collect(maps.Values(a.peers))
-}
-
 // Previous returns the address of this node's previous process, or "" if it is unknown.
 func (a *AddressBook) Previous() string {
 	a.mu.Lock()

@@ -72,8 +72,8 @@ func TestAddresses_File(t *testing.T) {
 	}))
 	st := &Dir{fs: count, dir: "/data"}
 	a, err := LoadAddresses(st)
-	if err != nil || a.Previous() != "" || len(a.All()) != 0 {
-		t.Fatalf("no file: got %q, %v, %v", a.Previous(), a.All(), err)
+	if err != nil || a.Previous() != "" || len(a.Peers()) != 0 {
+		t.Fatalf("no file: got %q, %v, %v", a.Previous(), a.Peers(), err)
 	}
 	peers := map[string]string{"id": "10.0.0.1:7400"}
 	for range 3 {
@@ -92,8 +92,8 @@ func TestAddresses_File(t *testing.T) {
 			t.Fatal(err)
 		}
 		a, err := LoadAddresses(st)
-		if err == nil || a.Previous() != "" || len(a.All()) != 0 {
-			t.Errorf("%.20q: got %q, %v, %v, want nothing and an error", content, a.Previous(), a.All(), err)
+		if err == nil || a.Previous() != "" || len(a.Peers()) != 0 {
+			t.Errorf("%.20q: got %q, %v, %v, want nothing and an error", content, a.Previous(), a.Peers(), err)
 		}
 	}
 }
