@@ -240,7 +240,7 @@ var features = map[string][]string{
 	"node/call":      {"base", "client/call", "base/codec", "wire"},
 	"node/cli":       {"service", "service/settings", "storage/backup", "base", "cluster/bootstrap", "bridge", "base/cronexpr", "base/keyspace", "base/printable", "base/syncx", "cluster/topology", "storage/writeback"},
 	"node/cmd":       nil,
-	"node/crdt":      {"bridge"},
+	"node/crdt":      {"bridge", "base/syncx"},
 	"node/cron":      {"base", "base/cronexpr", "base/syncx", "bridge"},
 	"node/discovery": {"bridge"},
 	"node/entity":    {"base", "bridge", "client/call", "base/codec", "base/keyspace", "base/syncx"},
