@@ -234,8 +234,8 @@ var levels = [][]string{
 // features lists the public packages below node, each with the packages of node/internal that it and
 // its subpackages may import.
 var features = map[string][]string{
-	"node/admin":     {"bridge", "base/keyspace", "base/printable", "storage/writeback"},
-	"node/app":       {"base/printable", "base/syncx", "service", "service/settings"},
+	"node/admin":     {"taskstore", "bridge", "base/keyspace", "base/printable", "storage/writeback"},
+	"node/app":       {"bridge", "base/printable", "base/syncx", "service", "service/settings"},
 	"node/barrier":   nil,
 	"node/call":      {"base", "client/call", "base/codec", "wire"},
 	"node/cli":       {"service", "service/settings", "storage/backup", "base", "cluster/bootstrap", "bridge", "base/cronexpr", "base/keyspace", "base/printable", "base/syncx", "cluster/topology", "storage/writeback"},

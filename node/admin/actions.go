@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/oarlock/oarlock/fsm"
@@ -74,6 +75,25 @@ func actions() map[string]action {
 			Title: "Delete schedule", Back: "cron", done: "The schedule was deleted.",
 			Consequence: "If the schedule is started again, it repeats every due time since its configured start.",
 		},
+		"put-task": {
+			Title: "Save task", Back: "tasks", done: "The task was saved.", method: http.MethodPut, route: "task",
+		},
+		"delete-task": {
+			Title: "Delete task", Back: "tasks", done: "The task was deleted.", method: http.MethodDelete, route: "task",
+			Consequence: "The task stops, and its value and any pause are removed. The service may add the key again. To prevent that, pause the task instead.",
+		},
+		"pause-task": {
+			Title: "Pause task", Back: "tasks", done: "The task is paused.",
+			Consequence: "The task stops, and its requests get status 503 until it is resumed.",
+		},
+		"resume-task": {
+			Title: "Resume task", Back: "tasks", done: "The task was resumed.",
+			Consequence: "The task runs again, except in processes whose --pause-tasks names it.",
+		},
+		"restart-task": {
+			Title: "Restart task", Back: "tasks", done: "A restart was requested.",
+			Consequence: "The task stops and runs again. A run that is already stopping and overruns its time loses the key, and the next run starts beside it. Only fencing then keeps the old run out.",
+		},
 		"drain": {
 			Title: "Drain node", Back: "nodes", done: "The node is drained and can be stopped.",
 			Consequence: "All replicas move to other nodes. Keep the page open until the drain is done: the node stops draining two minutes after you leave.",
@@ -100,6 +120,7 @@ func actions() map[string]action {
 type confirmation struct {
 	action
 	Target string // the address to post to
+	Cancel string // the address to return to
 	Fields [][2]string
 	Drain  *Drain
 }
@@ -125,7 +146,7 @@ func (c *call) confirm(name string, a action) {
 
 // showConfirmation shows every parameter, so that a link cannot hide what it does.
 func (c *call) showConfirmation(name string, a action, rt route, d *Drain) {
-	data := confirmation{action: a, Target: name + "?" + c.query.Encode(), Drain: d}
+	data := confirmation{action: a, Target: name + "?" + c.query.Encode(), Cancel: c.returnAddress(a).String(), Drain: d}
 	for _, param := range strings.Fields(rt.params) {
 		value := Printable(c.query.Get(param))
 		if m, err := c.node.FindMember(c.query.Get(param)); param == "node" && err == nil {
@@ -161,6 +182,16 @@ func (c *call) perform(name string, a action) {
 	case isDrain && !d.Done:
 		c.showConfirmation(name, a, rt, &d)
 	default:
-		c.redirect(a.Back + "?done=" + name)
+		back := c.returnAddress(a)
+		back.RawQuery = strings.TrimPrefix(back.RawQuery+"&done="+name, "&") // app.js expects this parameter last.
+		c.redirect(back.String())
 	}
+}
+
+// returnAddress returns the page that follows an action. For a task, that is the list of its set.
+func (c *call) returnAddress(a action) *url.URL {
+	if set := c.query.Get("set"); set != "" {
+		return &url.URL{Path: "task-set", RawQuery: "set=" + url.QueryEscape(set)}
+	}
+	return &url.URL{Path: a.Back}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -24,6 +25,8 @@ func (c *call) record(rt route, err error) {
 	action := rt.name
 	if rt.name == "record" {
 		action = strings.ToLower(rt.method)
+	} else if rt.method != http.MethodPost {
+		action = strings.ToLower(rt.method) + "-" + rt.name
 	}
 	query := c.r.URL.RawQuery
 	attrs := []any{

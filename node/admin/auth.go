@@ -31,8 +31,8 @@ const (
 	PermRead Permission = "read"
 	// PermWrite allows putting and deleting records.
 	PermWrite Permission = "write"
-	// PermOperate allows releasing locks, changing jobs and schedules, and draining and removing
-	// nodes.
+	// PermOperate allows releasing locks, changing jobs, tasks and schedules, and draining and
+	// removing nodes.
 	PermOperate Permission = "operate"
 	// PermBackup allows downloading a backup, which contains all data.
 	PermBackup Permission = "backup"

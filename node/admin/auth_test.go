@@ -26,6 +26,7 @@ func routePermissions() map[string]admin.Permission {
 		admin.PermOperate: "POST force-release,POST request-revoke,POST forget-job,POST drain,POST undrain,POST remove,POST set-replicas," +
 			"POST pause-schedule,POST resume-schedule,POST trigger-schedule,POST delete-schedule," +
 			"POST plan-recovery,POST recover," +
+			"PUT task,DELETE task,POST pause-task,POST resume-task,POST restart-task," +
 			"POST complete-job,POST complete-schedule,POST resume-jobs,POST discard-message,POST discard-messages",
 	})
 }
@@ -34,9 +35,10 @@ func routePermissions() map[string]admin.Permission {
 func screenPermissions() map[string]admin.Permission {
 	return byPermission(map[admin.Permission]string{
 		admin.PermStatus: "overview,nodes,shards,timeline",
-		admin.PermRead:   "locks,jobs,pools,cron,services,keys,record,locate,schedule,entities,entity,entity-keys,tasks,task-set",
+		admin.PermRead:   "locks,jobs,pools,cron,services,keys,record,locate,schedule,entities,entity,entity-keys,tasks,task-set,task",
 		admin.PermWrite:  "put-record,delete-record",
 		admin.PermOperate: "force-release,request-revoke,forget-job,discard-message,discard-messages,drain,undrain,remove," +
+			"put-task,delete-task,pause-task,resume-task,restart-task," +
 			"pause-schedule,resume-schedule,trigger-schedule,delete-schedule,complete-job,complete-schedule,resume-jobs",
 		admin.PermBackup: "backup",
 	})

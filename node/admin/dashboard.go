@@ -22,6 +22,9 @@ type page struct {
 	load        func(*call) (any, error)
 }
 
+// refreshes reports whether the page keeps itself up to date.
+func (p page) refreshes() bool { return p.Parent == "" || p.Parent == "tasks" }
+
 func pages() []page {
 	return []page{
 		{homePage, "Overview", "", PermStatus, "", answer((*call).overview)},
@@ -32,6 +35,7 @@ func pages() []page {
 		{"jobs", "Jobs", "", PermRead, listParams + "state", answer((*call).jobTables)},
 		{"tasks", "Tasks", "", PermRead, "", answer((*call).taskSets)},
 		{"task-set", "Task set", "tasks", PermRead, pageParams + "set failing", answer((*call).tasks)},
+		{"task", "Task", "tasks", PermRead, "set key", answer((*call).taskView)},
 		{"pools", "Pools", "", PermRead, "", answer((*call).pools)},
 		{"entities", "Entities", "", PermRead, "", answer((*call).entityKinds)},
 		{"entity-keys", "Entities", "entities", PermRead, pageParams + "kind", answer((*call).entityKeys)},
@@ -89,7 +93,7 @@ func (c *call) showPage(p page) {
 		return
 	}
 	v := c.newView(p)
-	v.Data, v.Live, v.Flash = data, p.Parent == "", actions()[c.query.Get("done")].done
+	v.Data, v.Live, v.Flash = data, p.refreshes(), actions()[c.query.Get("done")].done
 	c.render(v, p.Name)
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/entity"
-	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 )
 
 // A location says where a key belongs.
@@ -20,14 +19,9 @@ type location struct {
 	Record     *Record  // with that key in that shard, if there is one
 	Lock       *Lock    // likewise
 	Kinds      []string // that have an entity with the key
-	Tasks      []setTask
+	Tasks      []taskView
 	Partitions []poolPartition
 	Incomplete string // why some of these may be missing
-}
-
-type setTask struct {
-	Set string
-	Task
 }
 
 type poolPartition struct {
@@ -105,16 +99,13 @@ func (c *call) findEntities(key string) (found []string, _ error) {
 }
 
 // findTasks returns the key's task in each set that has the key.
-func (c *call) findTasks(key string) (found []setTask, _ error) {
+func (c *call) findTasks(key string) (found []taskView, _ error) {
 	ctx, cancel := context.WithTimeout(c.ctx(), c.patience())
 	defer cancel()
-	s := c.node.Shard(key)
 	sets, failure := c.listTaskSets(ctx)
 	for _, set := range sets {
-		if _, err := s.Get(ctx, keyspace.Tasks(set.Name)+key); err == nil {
-			tasks := []Task{{Shard: s.ID(), Key: Text(key)}}
-			c.taskHolders(ctx, set).describe(ctx, tasks)
-			found = append(found, setTask{set.Name, tasks[0]})
+		if task, err := c.readTask(ctx, set, key); task.Exists() {
+			found = append(found, task)
 		} else if !isAbsent(err) {
 			failure = cmp.Or(failure, err)
 		}

@@ -16,8 +16,6 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
-
-	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 )
 
 //go:embed ui
@@ -83,7 +81,7 @@ func (c *call) renderError(p page, err error) {
 	v := c.newView(p)
 	// The page shows the submitted body again, so that the user does not lose an edit.
 	v.Err, v.Data = errorOf(err), string(c.body)
-	v.Live = p.load != nil && p.Parent == "" && v.Err.Status == http.StatusServiceUnavailable
+	v.Live = p.load != nil && p.refreshes() && v.Err.Status == http.StatusServiceUnavailable
 	if v.SignIn && (errors.Is(err, ErrUnauthenticated) || errors.Is(err, ErrForbidden)) {
 		c.render(v, "sign-in")
 		return
@@ -129,8 +127,8 @@ func parseTemplates() map[string]*template.Template {
 	layout := template.Must(template.New("layout.html").Funcs(template.FuncMap{
 		"link": link, "count": count, "number": number, "ranges": Ranges, "shards": describeShards,
 		"age": age, "utc": utc, "join": strings.Join,
-		"taskRecord": func(set string, key Text) Text { return Text(keyspace.Tasks(set)) + key },
-		"ofCron":     func(job Text) bool { return strings.HasPrefix(string(job), cronPrefix) },
+		"lacksHolders": func(s TaskSet) bool { return s.Held+s.Paused < s.Tasks },
+		"ofCron":       func(job Text) bool { return strings.HasPrefix(string(job), cronPrefix) },
 	}).ParseFS(files, "ui/layout.html", "ui/parts.html"))
 	names, _ := fs.Glob(files, "ui/*.html") // The pattern is valid.
 	all := map[string]*template.Template{}

@@ -128,6 +128,8 @@ func checkTaskListings(t *testing.T, s *site, states map[string]string) {
 	}
 	s.want("GET v1/status", "", 200, "keeps failing for key")
 	s.want("GET ui/tasks", "", 200, "7 failing")
+	s.want("GET ui/overview", "", 200, `href="task-set?failing=true&amp;set=tenants">7 failing`)
+	s.want("GET ui/task-set?set=tenants", "", 200, "<body data-refresh>")
 	s.want("GET ui/task-set?set=tenants&failing=true", "", 200, "&lt;no database&gt;")
 	s.want("GET ui/locate?key=acme/eu", "", 200, "in set tenants, running on node-0")
 	s.want("GET v1/tasks?set=other", "", 404, "there is no task set")

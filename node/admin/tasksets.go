@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,18 +11,24 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/taskstore"
 )
 
 // A TaskSet summarizes a set of package task.
 type TaskSet struct {
 	Name    string `json:"name"`
-	Pool    string `json:"pool,omitempty"` // empty if the tasks run on the shards' owners
-	Tasks   int    `json:"tasks"`
-	Held    int    `json:"held"`    // tasks that have a holder
-	Failing int    `json:"failing"` // tasks that keep failing
+	Pool    string `json:"pool,omitempty"` // empty if the tasks run on the shards' owners, or per key
+	Tasks   int    `json:"tasks"`          // including those that run on demand at the moment
+	Held    int    `json:"held"`           // tasks that have a holder
+	Failing int    `json:"failing"`        // tasks that keep failing
 	// Unavailable lists the shards that did not answer, or whose tasks' holders did not. The counts
 	// are then too low.
 	Unavailable []int `json:"unavailable,omitempty"`
+
+	Paused int `json:"paused,omitempty"` // keys with a stored pause
+	// PerKey and OnDemand are the fields of task.Options that are in effect.
+	PerKey   bool `json:"per_key,omitempty"`
+	OnDemand bool `json:"on_demand,omitempty"`
 }
 
 // TaskSets returns the task sets, sorted by name.
@@ -66,35 +71,44 @@ func (c *call) readTaskSet(name string) (TaskSet, error) {
 }
 
 func taskSetOf(r node.Record) TaskSet {
-	var definition struct{ Pool string }
-	_ = json.Unmarshal(r.Value, &definition) // The nodes that open the set log a damaged definition.
-	return TaskSet{Name: strings.TrimPrefix(r.Key, keyspace.TaskSets), Pool: definition.Pool}
+	d, _ := taskstore.ParseDefinition(r.Value) // The nodes that open the set log a damaged definition.
+	return TaskSet{Name: strings.TrimPrefix(r.Key, keyspace.TaskSets), Pool: d.Pool, PerKey: d.PerKey, OnDemand: d.OnDemand}
 }
 
 // countTasks fills in the counts of a set.
 func (c *call) countTasks(ctx context.Context, set *TaskSet) {
 	answers, unavailable := c.taskHolders(ctx, *set).askAll(ctx, bridge.TaskQuestion{})
 	for _, a := range answers {
+		set.Tasks += a.OnDemand
 		set.Held += a.Held
 		set.Failing += a.Failing
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.patience())
 	defer cancel()
-	shards, space := slices.Collect(c.node.Shards()), keyspace.Tasks(set.Name)
-	counts, errs := make([]int, len(shards)), make([]error, len(shards))
+	shards := slices.Collect(c.node.Shards())
+	tasks, paused, errs := make([]int, len(shards)), make([]int, len(shards)), make([]error, len(shards))
 	forEach(shards, func(i int, s *node.Shard) {
-		for _, err := range listRecords(ctx, s, space, node.ListOptions{From: space + "\x00", KeysOnly: true}) {
-			if err != nil {
-				errs[i] = err
-				return
-			}
-			counts[i]++
+		tasks[i], errs[i] = countBelow(ctx, s, keyspace.Tasks(set.Name))
+		if errs[i] == nil && tasks[i] > 0 {
+			paused[i], errs[i] = countBelow(ctx, s, keyspace.TaskPauses(set.Name))
 		}
 	})
 	for i, s := range shards {
-		set.Tasks += counts[i]
+		set.Tasks += tasks[i]
+		set.Paused += paused[i]
 		if errs[i] != nil || slices.Contains(unavailable, s.ID()) {
 			set.Unavailable = append(set.Unavailable, s.ID())
 		}
 	}
+}
+
+// countBelow counts the records whose keys continue a prefix.
+func countBelow(ctx context.Context, s *node.Shard, prefix string) (count int, _ error) {
+	for _, err := range listRecords(ctx, s, prefix, node.ListOptions{From: prefix + "\x00", KeysOnly: true}) {
+		if err != nil {
+			return count, err
+		}
+		count++
+	}
+	return count, nil
 }

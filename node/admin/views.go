@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -28,6 +29,7 @@ type overview struct {
 	Moves     moveTable
 	Events    []Event
 	Pools     Pools
+	Tasks     taskOverview
 	Graphs    []graph
 }
 
@@ -82,7 +84,10 @@ func (c *call) overview() (overview, error) {
 	if c.activity != nil {
 		o.Graphs = c.activity.graphs(time.Now(), c.node.Timeline())
 	}
+	var reading sync.WaitGroup
+	reading.Go(func() { o.Tasks = c.overviewTasks(h) }) // Stops at the timeouts of its reads.
 	o.Pools = c.overviewPools(h)
+	reading.Wait()
 	o.Events, err = c.events()
 	o.Events = o.Events[:min(len(o.Events), overviewEvents)]
 	return o, err

@@ -49,7 +49,7 @@ its dashboard. Its data is deleted at the end, unless --dir is set.
 	f.StringVar(&o.dir, "dir", "", "keep the nodes' data in `DIR`, as node-1, node-2 and so on")
 	f.IntVar(&o.nodes, "nodes", 3, "number of nodes")
 	f.IntVar(&o.shards, "shards", 0, "number of shards of a new cluster (default 16)")
-	f.BoolVar(&o.demo, "demo", false, "run a sample service with records, locks, jobs and a schedule")
+	f.BoolVar(&o.demo, "demo", false, "run a sample service with tasks, records, locks, jobs and a schedule")
 	f.StringVar(&o.logLevel, "log-level", "error", "`LEVEL` of the nodes' log: debug, info, warn, error or off")
 	return cmd
 }

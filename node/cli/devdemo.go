@@ -12,6 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node/discovery"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/pool"
+	"github.com/oarlock/oarlock/node/task"
 )
 
 // startDemo runs a sample service on n, so that there is something to look at and to operate. Its
@@ -19,7 +20,7 @@ import (
 func startDemo(n *node.Node) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	for _, part := range []func(context.Context, *node.Node) error{demoConfig, demoLock, demoLeader, demoBilling, demoService, demoPool} {
+	for _, part := range []func(context.Context, *node.Node) error{demoConfig, demoLock, demoLeader, demoBilling, demoService, demoPool, demoTasks} {
 		wg.Go(func() { // Stops with ctx.
 			for ctx.Err() == nil {
 				_ = part(ctx, n)
@@ -98,6 +99,36 @@ func demoPool(ctx context.Context, n *node.Node) error {
 		for syncx.Sleep(ctx, time.Second) {
 			part.AddLoad(100 / float64(part.Index()+1))
 		}
+		return nil
+	})
+}
+
+type demoFeed struct {
+	URL string `json:"url"`
+}
+
+// demoTasks runs a few feeds. One of them fails until an operator gives it a URL.
+func demoTasks(ctx context.Context, n *node.Node) error {
+	feeds, err := task.Open[demoFeed](ctx, n, "feeds", &task.Options{PerKey: true})
+	if err != nil {
+		return err
+	}
+	// The set is filled only once, so that an operator's changes outlast the restart of a node.
+	_, err = n.Shard("feeds").RunOnce(ctx, "fill-feeds", nil, func(ctx context.Context, _ *node.Run) ([]byte, error) {
+		all := map[string]demoFeed{"weather": {}}
+		for _, key := range []string{"invoices", "orders", "payments", "prices", "refunds", "reviews", "shipments", "stock"} {
+			all[key] = demoFeed{"https://example.com/" + key}
+		}
+		return nil, feeds.Replace(ctx, all)
+	})
+	if err != nil && !errors.Is(err, node.ErrAlreadyDone) {
+		return err
+	}
+	return feeds.Run(ctx, func(ctx context.Context, t *task.Task[demoFeed]) error {
+		if t.Value.URL == "" {
+			return errors.New("the feed has no URL: edit its value, or pause it")
+		}
+		<-ctx.Done()
 		return nil
 	})
 }
