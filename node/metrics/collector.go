@@ -22,10 +22,11 @@ type Options struct {
 // A Collector is a prometheus.Collector for one node. It is safe for concurrent use. To register the
 // collectors of several nodes together, give each a label with prometheus.WrapRegistererWith.
 type Collector struct {
-	n       *node.Node
-	wait    time.Duration
-	events  *events
-	sources []*source
+	taskSets taskSets
+	n        *node.Node
+	wait     time.Duration
+	events   *events
+	sources  []*source
 
 	ctx    context.Context // of the sources' reads
 	cancel context.CancelFunc
@@ -89,6 +90,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	view := local{Status: c.n.Status(), Stats: c.n.Stats(), badValues: c.n.BadValues(), certificate: c.n.CertificateError()}
 	view.failures = failedWorkOf(c.n)
+	view.tasks = c.taskSets.read(c.n)
 	for _, f := range statusFamilies() {
 		f.collect(ch, view)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // local is what a node knows without asking its disk or other nodes.
@@ -16,6 +17,7 @@ type local struct {
 	badValues   []node.BadValue
 	certificate error
 	failures    []failedWork
+	tasks       []bridge.TaskStats
 }
 
 // A statusFamily is a metric that is computed from the node's own memory.
@@ -77,6 +79,11 @@ func statusFamilies() []statusFamily {
 
 		byWork(gauge("oarlock_work_failing", "Callbacks and tasks that keep failing on this node.", "kind", "name"), func(w failedWork) int { return w.failing }),
 		byWork(counter("oarlock_work_failures_total", "Runs of callbacks and tasks that failed.", "kind", "name"), func(w failedWork) uint64 { return w.total }),
+
+		{gauge("oarlock_tasks", "Tasks on this node.", "set", "state"), taskStates},
+		byTaskSet("oarlock_task_restarts_total", "Runs that ended for another run, after a failure, a new value or Restart.", func(s bridge.TaskStats) uint64 { return s.Restarts }),
+		byTaskSet("oarlock_task_moves_total", "Runs that ended because this node handed their key over or lost it.", func(s bridge.TaskStats) uint64 { return s.Moves }),
+		byTaskSet("oarlock_task_failed_stops_total", "Runs that failed after their context had ended.", func(s bridge.TaskStats) uint64 { return s.FailedStops }),
 
 		single(gauge("oarlock_sessions", "Sessions that this node has open."), func(v local) int { return v.Sessions }),
 		single(gauge("oarlock_holds", "Locks, permits, leaderships and runs that this node holds."), func(v local) int { return v.Holds }),
