@@ -135,7 +135,7 @@ func (o *Options) runService(ctx context.Context, args []string, setup SetupFunc
 		return err
 	}
 	defer listener.Close()
-	s.Work = &work{setup: setup, log: o.Logger, listener: listener, budget: budget}
+	s.Work = &work{setup: setup, log: o.Logger, listener: listener, budget: budget, paused: f.paused}
 	return s.Run(ctx)
 }
 

@@ -18,6 +18,7 @@ import (
 // work starts and stops the user's part of a service.
 type work struct {
 	setup    SetupFunc
+	paused   pausedTasks
 	log      *slog.Logger
 	listener net.Listener
 	budget   budget
@@ -34,6 +35,7 @@ type work struct {
 // Start implements service.Work.
 func (w *work) Start(ctx context.Context, i *service.Instance) error {
 	w.instance = i
+	w.paused.apply(i.Node)
 	if b := w.budget; b.total < b.needed() {
 		w.log.Warn("a shutdown may cut requests and tasks short: raise --shutdown-timeout or lower --drain-timeout",
 			"timeout", b.total, "needed", b.needed())

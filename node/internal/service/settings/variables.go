@@ -19,15 +19,15 @@ func Variable(setting string) string { return base.Unquote(os.Getenv(variableOf(
 
 // ListVariable is Variable for a list, in which the outermost quotes may belong to two elements.
 func ListVariable(setting string) string {
-	if raw := os.Getenv(variableOf(setting)); len(splitList(raw)) > 1 {
+	if raw := os.Getenv(variableOf(setting)); len(SplitList(raw)) > 1 {
 		return raw
 	}
 	return Variable(setting)
 }
 
-// splitList splits text at commas, and unquotes the elements. An element, or its part after =, can
+// SplitList splits text at commas, and unquotes the elements. An element, or its part after =, can
 // have commas inside quotes.
-func splitList(text string) (elements []string) {
+func SplitList(text string) (elements []string) {
 	element := regexp.MustCompile(`\s*([^,="']*=\s*)?("([^"]|"")*"|'[^']*')?[^,]*`)
 	for _, raw := range element.FindAllString(text, -1) {
 		e := base.Unquote(raw)
@@ -48,7 +48,7 @@ func (*listFlag) Type() string     { return "list" }
 func (l *listFlag) String() string { return strings.Join(*l, ",") }
 
 func (l *listFlag) Set(text string) error {
-	*l = append(*l, splitList(text)...)
+	*l = append(*l, SplitList(text)...)
 	return nil
 }
 
@@ -62,7 +62,7 @@ func (TagsFlag) String() string { return "" }
 
 // Set implements pflag.Value.
 func (t TagsFlag) Set(text string) error {
-	pairs := splitList(text)
+	pairs := SplitList(text)
 	if len(pairs) > 1 && strings.Count(text, "=") == 1 { // The value of a single tag may have bare commas.
 		pairs = []string{text}
 	}
