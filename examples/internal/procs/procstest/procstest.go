@@ -36,9 +36,9 @@ func Main(m *testing.M) {
 // building allows one build at a time, so that builds do not starve the examples that already run.
 var building sync.Mutex
 
-// build builds an example, with the race detector if the test has it, and returns the binary's path.
+// Build builds an example, with the race detector if the test has it, and returns the binary's path.
 // Unlike "go build", "go run" caches the linked program.
-func build(t *testing.T, example string) string {
+func Build(t *testing.T, example string) string {
 	t.Helper()
 	building.Lock()
 	defer building.Unlock()
@@ -78,7 +78,7 @@ type Story struct {
 // Start starts an example with a -limit and the given arguments.
 func Start(t *testing.T, example string, limit time.Duration, args ...string) *Story {
 	t.Helper()
-	binary := build(t, example)
+	binary := Build(t, example)
 	left, inherited, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
