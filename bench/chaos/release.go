@@ -27,10 +27,11 @@ type release struct {
 
 func releases() map[string]release {
 	return map[string]release{
-		"0.1.0": {1, "released,before0.4.0,before0.3.0,before0.2.0"},
-		"0.2.0": {2, "released,before0.4.0,before0.3.0"},
-		"0.3.0": {3, "released,before0.4.0"},
-		"0.4.0": {4, "released"},
+		"0.1.0": {1, "released,before0.6.0,before0.5.0,before0.4.0,before0.3.0,before0.2.0"},
+		"0.2.0": {2, "released,before0.6.0,before0.5.0,before0.4.0,before0.3.0"},
+		"0.3.0": {3, "released,before0.6.0,before0.5.0,before0.4.0"},
+		"0.4.0": {4, "released,before0.6.0,before0.5.0"},
+		"0.5.0": {5, "released,before0.6.0"},
 	}
 }
 

@@ -36,6 +36,7 @@ func All(h history.Events) (results []Result) {
 		{"no early grant", earlyGrants},
 		{"rising tokens", tokens},
 		{"safe splits", splits},
+		{"fenced runs", fencedRuns},
 		{"gapless watches", watches},
 		{"one completion", completions},
 		{"cron in order", cronOrder},

@@ -43,7 +43,7 @@ type Client struct {
 
 // All returns the workloads that run by default.
 func All() []func(*Client) {
-	return slices.Concat([]func(*Client){membership, terms, registers, watches, owners, locks, jobs, Forwarding}, since020(), since030(), since040(), unreleased())
+	return slices.Concat([]func(*Client){membership, terms, registers, watches, owners, locks, jobs, Forwarding}, since020(), since030(), since040(), since050(), unreleased())
 }
 
 // Run runs all workloads until ctx ends.
