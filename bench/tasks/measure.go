@@ -1,14 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/oarlock/oarlock/bench/internal/proc"
-	"github.com/oarlock/oarlock/bench/internal/stats"
 )
 
 const (
@@ -17,72 +19,122 @@ const (
 	settleTime = 2 * time.Second
 )
 
-// samples has one value of each measure for each round.
-type samples struct{ replace, heap, stack, start, slowStart, resume []float64 }
-
 // A cluster remembers its first error, after which its methods do nothing.
 type cluster struct {
 	proc.Fleet[request, reply]
-	setting setting
-	err     error
+	binary, dir string
+	addrs       []string // of the first processes, and of one more without replicas
+	setting     setting
+	out         *figures
+	err         error
 }
 
 // measure adds one round to out.
-func measure(ctx context.Context, s setting, out *samples) error {
+func measure(ctx context.Context, binary string, s setting, round int, out *figures) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
+	ports, err := proc.FreePorts(processes + 1)
+	if err != nil {
+		return err
+	}
 	dir, err := os.MkdirTemp("", "oarlock-tasks-")
 	if err != nil {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	c := &cluster{setting: s}
+	c := &cluster{binary: binary, dir: dir, setting: s, out: out}
 	defer c.Close()
-	c.err = c.start(ctx, dir)
-
-	began := time.Now()
-	c.ask(stepFill, 0)
-	out.replace = append(out.replace, time.Since(began).Seconds())
-
-	before := c.ask(stepMemory, c.Running()...)
-	c.ask(stepRun, c.Running()...)
-	c.awaitRunning(s.Tasks, settleTime)
-	after := c.ask(stepMemory, c.Running()...)
-	out.heap = append(out.heap, (after.Heap-before.Heap)/float64(s.Tasks))
-	out.stack = append(out.stack, (after.Stack-before.Stack)/float64(s.Tasks))
-
-	c.ask(stepPut, 0)
-	delays := c.awaitRunning(s.Tasks+timedPuts, 0).Delays
-	out.start = append(out.start, stats.Median(delays))
-	out.slowStart = append(out.slowStart, stats.Percentile(delays, 99))
-
-	victim := len(out.resume) % processes
-	if c.ask(stepCount, victim).Running == 0 && c.err == nil {
-		return fmt.Errorf("process %d runs no task", victim)
+	for _, port := range ports {
+		c.addrs = append(c.addrs, proc.Loopback(port))
 	}
-	began = time.Now()
-	c.Kill(victim)
-	c.awaitRunning(s.Tasks+timedPuts, 0)
-	out.resume = append(out.resume, time.Since(began).Seconds())
+	c.start(ctx, 0, 1, 2)
+	if s.OnDemand {
+		c.ask(stepRun, c.Running()...)
+		c.awaitRunning(0, settleTime)
+		out.addDelays("first request", c.ask(stepDemand, 0).Delays)
+		return c.err
+	}
+	c.measureStart()
+	if s.PerKey {
+		c.start(ctx, processes)
+		c.measureMoves("a node joins", stepRun, processes)
+		c.measureMoves("a node hands over", stepHandOver, (round+1)%processes)
+	}
+	c.ask(stepPut, 0)
+	out.addDelays("Put to start", c.awaitRunning(s.Tasks+timedPuts, 0).Delays)
+	c.measureKill(round % processes)
 	return c.err
 }
 
-func (c *cluster) start(ctx context.Context, dir string) error {
-	ports, err := proc.FreePorts(processes)
-	if err != nil {
-		return err
+func (c *cluster) measureStart() {
+	began, tasks := time.Now(), float64(c.setting.Tasks)
+	c.ask(stepFill, 0)
+	c.out.add("Replace, s", time.Since(began).Seconds())
+
+	before := c.ask(stepMemory, c.Running()...)
+	cpuBefore := c.ask(stepCount, c.Running()...).CPU
+	c.ask(stepRun, c.Running()...)
+	cpu := c.awaitRunning(c.setting.Tasks, settleTime).CPU - cpuBefore
+	after := c.ask(stepMemory, c.Running()...)
+	c.out.add("heap of a task, KiB", (after.Heap-before.Heap)/1024/tasks)
+	c.out.add("stack of a task, KiB", (after.Stack-before.Stack)/1024/tasks)
+	if cpu > 0 {
+		c.out.add("CPU to start a task, µs", float64(cpu.Microseconds())/tasks)
 	}
-	var addrs []string
-	for i, port := range ports {
-		addrs = append(addrs, proc.Loopback(port))
-		if err := c.Start(i, proc.Self(ctx, "-child"), proc.Options{Log: filepath.Join(dir, fmt.Sprint(i, ".log"))}); err != nil {
-			return err
+}
+
+// measureMoves lets a child take a step, and times the pauses of the keys that move.
+func (c *cluster) measureMoves(name string, s step, child int) {
+	c.ask(stepMoves, c.Running()...)
+	began := time.Now()
+	c.ask(s, child)
+	c.awaitRunning(c.setting.Tasks, settleTime)
+	changes := c.ask(stepMoves, c.Running()...).Changes
+	if len(changes) == 0 {
+		c.err = cmp.Or(c.err, fmt.Errorf("%s, but no task moves", name))
+		return
+	}
+	slices.SortFunc(changes, func(a, b change) int { return a.At.Compare(b.At) })
+	var pauses []float64
+	stops := map[string]time.Time{}
+	for _, x := range changes {
+		if x.Stopped {
+			stops[x.Key] = x.At
+		} else {
+			pauses = append(pauses, x.At.Sub(stops[x.Key]).Seconds()*1000)
 		}
 	}
-	_, err = c.AskEach(c.Running(), func(i int) request {
-		return request{Step: stepOpen, Setting: c.setting, Dir: filepath.Join(dir, fmt.Sprint(i)), Bind: addrs[i], Join: addrs}
+	c.out.add(name+": moves", float64(len(pauses)))
+	c.out.add(name+": all have moved, s", changes[len(changes)-1].At.Sub(began).Seconds())
+	c.out.addDelays(name+": pause of a key", pauses)
+}
+
+func (c *cluster) measureKill(victim int) {
+	if c.ask(stepCount, victim).Running == 0 {
+		c.err = cmp.Or(c.err, fmt.Errorf("process %d runs no task", victim))
+	}
+	began := time.Now()
+	c.Kill(victim)
+	c.awaitRunning(c.setting.Tasks+timedPuts, 0)
+	c.out.add("all run after a kill, s", time.Since(began).Seconds())
+}
+
+// start starts children, and waits until they have opened the set.
+func (c *cluster) start(ctx context.Context, children ...int) {
+	for _, i := range children {
+		if c.err == nil {
+			c.err = c.Start(i, exec.CommandContext(ctx, c.binary, "-child"), proc.Options{Log: filepath.Join(c.dir, fmt.Sprint(i, ".log"))})
+		}
+	}
+	if c.err != nil {
+		return
+	}
+	_, c.err = c.AskEach(children, func(i int) request {
+		return request{
+			Step: stepOpen, Setting: c.setting, Dir: filepath.Join(c.dir, fmt.Sprint(i)),
+			Bind: c.addrs[i], Join: c.addrs[:processes], NoReplicas: i >= processes,
+		}
 	})
-	return err
 }
 
 // ask returns the sum of the children's replies.
@@ -95,6 +147,8 @@ func (c *cluster) ask(s step, children ...int) (sum reply) {
 	for _, r := range replies {
 		sum.Running += r.Running
 		sum.Started += r.Started
+		sum.CPU += r.CPU
+		sum.Changes = append(sum.Changes, r.Changes...)
 		sum.Heap += r.Heap
 		sum.Stack += r.Stack
 		sum.Delays = append(sum.Delays, r.Delays...)
