@@ -54,7 +54,7 @@ func TestSharedRead(t *testing.T) {
 		var slots sync.WaitGroup
 		for _, want := range []int{1, 2, 2, 2} {
 			slots.Go(func() {
-				got, err := r.get(t.Context(), func() (int, error) {
+				got, err := r.Do(t.Context(), func() (int, error) {
 					reads++
 					time.Sleep(time.Second)
 					return reads, nil
