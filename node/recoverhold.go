@@ -38,6 +38,10 @@ func (n *Node) heldByRecovery() (shards []int) {
 
 // resumeRecovered ends the job hold of each recovered shard, by a change of its layout.
 func (n *Node) resumeRecovered(ctx context.Context) error {
+	if cl := n.cluster.Load(); cl != nil && n.rt.Calls.Enter() {
+		cl.recovery.Refresh(ctx) // This node may have missed a recovery.
+		n.rt.Calls.Leave()
+	}
 	for _, id := range n.heldByRecovery() {
 		err := n.resumeShard(ctx, id)
 		for errors.Is(err, ErrConflict) { // The planner has changed the layout.

@@ -48,6 +48,9 @@ type Shard struct {
 	// Lagging lists live nodes whose voters do not follow the log. The shard is not rebalanced, and drops
 	// those replicas first if it shrinks. The nodes count as Unfit.
 	Lagging []string
+	// Recovered marks a shard whose only replica comes from a recovery. It grows onto new nodes too: their
+	// failure would cost another recovery, while the failure of that replica would cost all data.
+	Recovered bool
 }
 
 // Input is all that a decision depends on.

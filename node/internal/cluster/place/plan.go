@@ -39,12 +39,13 @@ type node struct {
 }
 
 type shard struct {
-	nodes   []int // indices of plan.nodes
-	voters  []int // the same; nil: nodes
-	slow    []int // nodes whose replica did not catch up in time
-	lost    []int // slow nodes in the layout; nodes has gone stand-ins for them
-	lagging []int // live nodes whose voters do not follow the log
-	locked  bool  // busy, or moved already, or not able to move
+	nodes     []int // indices of plan.nodes
+	voters    []int // the same; nil: nodes
+	slow      []int // nodes whose replica did not catch up in time
+	lost      []int // slow nodes in the layout; nodes has gone stand-ins for them
+	lagging   []int // live nodes whose voters do not follow the log
+	locked    bool  // busy, or moved already, or not able to move
+	recovered bool  // see Shard.Recovered
 }
 
 // voting returns the nodes that vote now.
@@ -93,7 +94,7 @@ func newPlan(in Input) *plan {
 		if s.Busy && !s.Stuck {
 			p.left--
 		}
-		x := shard{nodes: nodes, voters: voters, slow: slow, lost: lost}
+		x := shard{nodes: nodes, voters: voters, slow: slow, lost: lost, recovered: s.Recovered}
 		for _, id := range s.Lagging {
 			n := p.indexOf(index, id)
 			p.nodes[n].Unfit = true

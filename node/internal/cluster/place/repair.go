@@ -121,7 +121,7 @@ func (p *plan) why(lost int) string {
 // disappear at any moment.
 func (p *plan) lone(s int) bool {
 	voting := p.shards[s].voting()
-	return p.alive(voting) == 1 && slices.ContainsFunc(voting, func(n int) bool { return p.nodes[n].State == Usable })
+	return !p.shards[s].recovered && p.alive(voting) == 1 && slices.ContainsFunc(voting, func(n int) bool { return p.nodes[n].State == Usable })
 }
 
 // grow adds two replicas, or one if that makes the number odd. It adds no new nodes to a shard that

@@ -17,6 +17,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/cluster/place"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 	"github.com/oarlock/oarlock/node/internal/shard"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -147,6 +148,7 @@ func (p *Planner) survey(ctx context.Context) (in place.Input, m *topology.Map, 
 		for _, r := range set.GetReplicas() {
 			shard.Nodes = append(shard.Nodes, r.GetNode())
 		}
+		shard.Recovered = len(shard.Nodes) == 1 && owner.IsSeed(set.GetReplicas()[0].GetId())
 		p.trackProgress(s, set.GetGeneration(), reports[s], &shard)
 		in.Shards = append(in.Shards, shard)
 	}

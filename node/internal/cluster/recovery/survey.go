@@ -152,6 +152,9 @@ func (v survey) stopped() (all []Stopped) {
 	return all
 }
 
+// Refresh learns of the recoveries that any node with replicas knows. It needs no quorum.
+func (s *Service) Refresh(ctx context.Context) { s.survey(ctx, s.members(false), reportRequest{}) }
+
 // Find asks the members which shards have stopped. It returns Guess if a running member does not say.
 func (s *Service) Find(ctx context.Context) []Stopped {
 	if v := s.survey(ctx, s.members(false), reportRequest{}); len(v.failed) == 0 {

@@ -22,27 +22,32 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
+	"github.com/oarlock/oarlock/node/pool"
 	"github.com/oarlock/oarlock/node/task"
 )
 
 // Tasks run again within 15 s, the shards regain their replicas, and the other shards notice nothing.
 func TestRecover_OthersKeepServing(t *testing.T) {
 	run(t, max(5, harness.Scale(5, 12)), &nodetest.Options{Shards: max(4, harness.Scale(4, 16)), Config: ephemeral}, func(t *testing.T, c *outage) {
-		const keys = 48
+		const keys = 3 * 24
 		var running atomic.Int32
 		for _, n := range c.Nodes() {
-			set, err := task.Open[int](t.Context(), n, "tenants", nil)
+			workers, err := pool.Open(t.Context(), n, "workers", 16)
 			c.must(err)
-			c.background(func(ctx context.Context) {
-				_ = set.Run(ctx, func(ctx context.Context, _ *task.Task[int]) error {
-					running.Add(1)
-					defer running.Add(-1)
-					<-ctx.Done()
-					return nil
+			for name, o := range map[string]*task.Options{"shards": nil, "pool": {Pool: workers}, "keys": {PerKey: true}} {
+				set, err := task.Open[int](t.Context(), n, name, o)
+				c.must(err)
+				c.background(func(ctx context.Context) {
+					_ = set.Run(ctx, func(ctx context.Context, _ *task.Task[int]) error {
+						running.Add(1)
+						defer running.Add(-1)
+						<-ctx.Done()
+						return nil
+					})
 				})
-			})
-			for k := 0; k < keys && n == c.node(); k++ {
-				c.must(set.Put(t.Context(), fmt.Sprint(k), k))
+				for k := 0; k < keys/3 && n == c.node(); k++ {
+					c.must(set.Put(t.Context(), fmt.Sprint(k), k))
+				}
 			}
 		}
 		c.Await("all tasks", func() bool { return running.Load() == keys })
@@ -145,7 +150,7 @@ func TestRecover_NumbersRise(t *testing.T) {
 
 // Each recovery holds jobs and the search for alarms, and a restore prefers the later group's backup.
 func TestRecover_HoldsJobsEachTime(t *testing.T) {
-	run(t, 3, &nodetest.Options{Config: harness.ReplaceAfter(time.Minute)}, func(t *testing.T, c *outage) {
+	run(t, 3, nil, func(t *testing.T, c *outage) {
 		harness.MustRun(t, c.shard(), "done", nil)
 		var backups []io.ReadSeeker
 		for _, job := range []string{"first", "second"} {
@@ -165,7 +170,11 @@ func TestRecover_HoldsJobsEachTime(t *testing.T) {
 				for range 2 {
 					c.Add(func(cfg *node.Config) { cfg.Join = []string{c.Addr(c.survivor)} })
 				}
+				began := time.Now()
 				harness.AwaitReplicated(c.Cluster)
+				if took := time.Since(began); took > 15*time.Second {
+					t.Errorf("new nodes got their replicas after %v, want at most 15 s", took)
+				}
 				c.AwaitSettled()
 				c.choose()
 			}
@@ -254,4 +263,45 @@ func (h inMemory) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
 	return w.Result(), nil
+}
+
+// A node that has missed the recovery can resume the jobs.
+func TestRecover_ResumeOnUninformedNode(t *testing.T) {
+	run(t, 4, &nodetest.Options{NoReplicas: 1}, func(t *testing.T, c *outage) {
+		c.kill(c.pair...)
+		plan := c.plan(nil)
+		c.Reject(3, c.survivor)
+		c.must(c.node().Recover(t.Context(), plan.Confirmation, nil))
+		c.Heal()
+		c.must(c.Node(3).ResumeJobs(t.Context()))
+		harness.MustRun(t, c.shard(), "job", nil)
+	})
+}
+
+// Record TTLs, lock-delays and ephemeral records do not end early, and do end.
+func TestRecover_KeepsTimers(t *testing.T) {
+	const ttl = 20 * time.Second
+	run(t, 3, &nodetest.Options{Config: harness.SessionTTL(ttl)}, func(t *testing.T, c *outage) {
+		lost := c.Node(c.pair[0]).ShardAt(1)
+		for key, o := range map[string]*node.PutOptions{"timed": {TTL: 2 * ttl}, "ephemeral": {Ephemeral: true}} {
+			_, err := lost.Put(t.Context(), key, nil, o)
+			c.must(err)
+		}
+		_, err := lost.Lock(t.Context(), "delayed", &node.LockOptions{Grace: ttl})
+		c.must(err)
+		c.kill(c.pair...)
+		c.recover(nil)
+		began := time.Now()
+		time.Sleep(ttl - time.Second)
+		if !harness.Has(t, c.shard(), "timed") || !harness.Has(t, c.shard(), "ephemeral") {
+			t.Error("a record has ended early")
+		}
+		if took := harness.FreeAfter(t, c.Cluster, c.shard(), "delayed", began); took < 2*ttl {
+			t.Errorf("got the lock after %v, want its TTL and its lock-delay", took)
+		}
+		time.Sleep(5 * time.Second)
+		if harness.Has(t, c.shard(), "timed") || harness.Has(t, c.shard(), "ephemeral") {
+			t.Error("a record has not ended")
+		}
+	})
 }
