@@ -62,6 +62,7 @@ type Machine struct {
 	pending        atomic.Pointer[pendingEdits] // see loadPending
 	keyspace       keyspaceGuard
 	listCache      changedKeysCache // used inside keyspace; Restore clears it
+	deletions      recentDeletions  // the same
 	readCache      readCache
 	decoders       sync.Pool // holds one command.Decoder, which an idle shard frees
 

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// maxPendingEdits bounds the deferred changes of config records, because every listing has to index
+// maxPendingEdits bounds the deferred changes of config records, because every listing has to check
 // them.
 const maxPendingEdits = 512
 
@@ -70,8 +70,32 @@ func (p pendingEdits) last(key []byte) *edit {
 	return nil
 }
 
-// write adds to b the final record of each key, all edits as history, and their separate values.
-func (p pendingEdits) write(b *pebble.Batch, gen generationPrefix) (err error) {
+// within returns edits of the keys in q's range, including the last edit of each.
+func (p pendingEdits) within(q *ListQuery) (found pendingEdits) {
+	if q.isOneKey() {
+		if e := p.last(q.From); e != nil {
+			return pendingEdits{*e}
+		}
+		return nil
+	}
+	// All keys of the range begin with the bytes that its bounds share. The last of those bytes rules
+	// out most other keys, and is much cheaper to compare.
+	shared := 0
+	for shared < min(len(q.From), len(q.To)) && q.From[shared] == q.To[shared] {
+		shared++
+	}
+	for i := range p {
+		key := p[i].key
+		mayMatch := shared == 0 || len(key) >= shared && key[shared-1] == q.From[shared-1]
+		if mayMatch && q.covers(key) {
+			found = append(found, p[i])
+		}
+	}
+	return found
+}
+
+// writeRecords adds to b the final record of each key.
+func (p pendingEdits) writeRecords(b *pebble.Batch, gen generationPrefix) (err error) {
 	var key, value []byte
 	seen := make(map[string]struct{}, len(p))
 	for i := len(p) - 1; i >= 0 && err == nil; i-- {
@@ -88,6 +112,13 @@ func (p pendingEdits) write(b *pebble.Batch, gen generationPrefix) (err error) {
 		value = appendRow(value[:0], e.rec)
 		err = b.Set(key, value, nil)
 	}
+	return err
+}
+
+// write adds to b the final record of each key, all edits as history, and their separate values.
+func (p pendingEdits) write(b *pebble.Batch, gen generationPrefix) error {
+	var key, value []byte
+	err := p.writeRecords(b, gen)
 	// The history keys are written together and in order, because Pebble inserts adjacent keys
 	// fastest.
 	for i := 0; i < len(p) && err == nil; i++ {
@@ -177,6 +208,17 @@ func (o overlay) Get(key []byte) ([]byte, io.Closer, error) {
 
 // withOverlay calls fn with a view of the storage with p applied.
 func (m *Machine) withOverlay(gen generationPrefix, p pendingEdits, fn func(view) error) error {
+	return m.withBatchView(gen, p, func(v view, b *pebble.Batch) error {
+		if err := v.pending.write(b, gen); err != nil {
+			return err
+		}
+		v.pending = nil // it is in snap now
+		return fn(v)
+	})
+}
+
+// withBatchView calls fn with an empty batch, and a view whose snap shows what fn adds to the batch.
+func (m *Machine) withBatchView(gen generationPrefix, p pendingEdits, fn func(view, *pebble.Batch) error) error {
 	b := m.db.NewIndexedBatch()
 	defer b.Close()
 	root, err := b.NewIter(nil)
@@ -184,11 +226,5 @@ func (m *Machine) withOverlay(gen generationPrefix, p pendingEdits, fn func(view
 		return err
 	}
 	defer root.Close()
-	return withView(overlay{root}, gen, p, &m.listCache, func(v view) error {
-		if err := v.pending.write(b, gen); err != nil {
-			return err
-		}
-		v.pending = nil // it is in snap now
-		return fn(v)
-	})
+	return withView(overlay{root}, gen, p, &m.listCache, func(v view) error { return fn(v, b) })
 }

@@ -29,6 +29,10 @@ func answers(m *Machine, r *rand.Rand) (all []string) {
 	for _, at := range []Revision{0, recently()} {
 		page, err := m.List(ListQuery{At: at, Limit: r.IntN(5), Reverse: r.IntN(2) == 0})
 		say("list", page, err)
+		for _, to := range []string{"l\x00", "m"} {
+			page, err = m.List(ListQuery{From: []byte("l"), To: []byte(to), At: at, Limit: 1, Count: true})
+			say("list a range", page, err)
+		}
 		cs, err := m.Changes(ChangesQuery{From: recently(), Skip: r.Uint32N(2), Limit: r.IntN(5)})
 		say("changes", lines(cs.Changes), cs.Next, cs.Skip, cs.Revision, err)
 	}
@@ -97,7 +101,7 @@ func TestMachine_Lag_ViewStays(t *testing.T) {
 	s.lazily(putOp("b", "1"))
 	if err := s.m.withCurrentView(func(v view) error {
 		s.do(putOp("a", "2"), putOp("c", "2"))
-		page, err := v.list(ListQuery{At: v.counters.revision})
+		page, err := v.list(ListQuery{At: v.counters.revision}, &s.m.deletions)
 		if len(page.Records) != 2 || string(page.Records[0].Value) != "1" {
 			t.Errorf("got %+v, want a and b as they were", page)
 		}

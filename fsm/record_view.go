@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/cockroachdb/pebble/v2"
+
 // A view reads the config records and their history as of one instant between two entries. It is
 // valid only during the callback that receives it.
 type view struct {
@@ -23,6 +25,29 @@ func (m *Machine) withCurrentView(fn func(view) error) error {
 		return m.withOverlay(gen, pending, fn)
 	}
 	return m.withSnapshotView(gen, nil, fn)
+}
+
+// withRangeView calls fn with a current view whose snap includes the pending records in q's range.
+// Their history and separate values stay in view.pending.
+func (m *Machine) withRangeView(q *ListQuery, fn func(view) error) error {
+	gen, err := m.keyspace.enter()
+	if err != nil {
+		return err
+	}
+	defer m.keyspace.leave()
+	pending := m.loadPending()
+	inRange := pending.within(q)
+	if len(inRange) == 0 {
+		return m.withSnapshotView(gen, pending, fn)
+	}
+	return m.withBatchView(gen, pending, func(v view, b *pebble.Batch) error {
+		if len(v.pending) > 0 { // The storage has all earlier edits by now.
+			if err := inRange.after(v.pending[0].rev-1).writeRecords(b, gen); err != nil {
+				return err
+			}
+		}
+		return fn(v)
+	})
 }
 
 // withSnapshotView calls fn with a view of a storage snapshot. The pending edits stay in

@@ -145,6 +145,7 @@ func (ab *applyBatch) changeRecord(key []byte, old, rec *row) {
 func (ab *applyBatch) emitChange(e *edit) {
 	ab.state.records.put(e.key, e.rec)
 	ab.state.filter.noteEdit(e)
+	ab.m.deletions.note(e, ab.state.counters.revision)
 	ab.state.noteChange(e.key, e.rec != nil)
 	x := Event{Kind: Changed, Name: e.key, Revision: e.rev, Deleted: e.rec == nil, Size: e.historySize()}
 	if e.rec != nil {

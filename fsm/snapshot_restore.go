@@ -108,6 +108,7 @@ func (m *Machine) installState(gen generationPrefix, st *state, applied uint64) 
 	}
 	m.keyspace.gen = gen
 	m.listCache.all = nil // no reader is in the keyspace
+	m.deletions = recentDeletions{}
 	m.mu.Lock()
 	m.dropLocked()
 	m.pending.Store(nil)

@@ -23,6 +23,8 @@ type ListOptions struct {
 	// At lists the records as they were at this revision, which must still be in the history. Zero
 	// means the current revision.
 	At Revision
+	// Count sets [Listing.Count]. The shard counts the records without sending them.
+	Count bool
 }
 
 // A Listing is the result of [Shard.List]: a set of records at one revision. The records are
@@ -31,6 +33,9 @@ type Listing struct {
 	// Revision is the revision that the listing shows. A [Shard.Watch] from Revision+1 delivers
 	// every later change.
 	Revision Revision
+	// Count is the number of records that the listing would have without a limit. It is set only
+	// with [ListOptions.Count].
+	Count int
 
 	//nolint:containedctx // a listing is one call that is read in parts
 	ctx   context.Context
@@ -78,13 +83,19 @@ func (s *Shard) list(ctx context.Context, prefix string, o *ListOptions, pageTim
 		return nil, fmt.Errorf("list: %w: a limit of %d", ErrInvalid, o.Limit)
 	}
 	from, to := keyRange(prefix, o.From, o.To)
-	q := &wire.ListRecords{From: from, To: to, At: uint64(o.At), KeysOnly: o.KeysOnly, Reverse: o.Reverse}
+	q := &wire.ListRecords{From: from, To: to, At: uint64(o.At), KeysOnly: o.KeysOnly, Reverse: o.Reverse, Count: o.Count}
 	l := &Listing{ctx: ctx, s: s, q: q, limit: o.Limit, pageTimeout: pageTimeout}
 	page, err := l.fetchPage(q, o.Limit)
 	if err != nil {
 		return nil, fmt.Errorf("list %q: %w", prefix, err)
 	}
 	l.first, l.Revision = page, Revision(page.GetRevision())
+	l.Count = int(page.GetCount())
+	if o.Count && l.Count < len(page.GetRecords()) {
+		if err := l.countByPages(); err != nil {
+			return nil, fmt.Errorf("list %q: %w", prefix, err)
+		}
+	}
 	return l, nil
 }
 

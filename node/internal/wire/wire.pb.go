@@ -1096,6 +1096,7 @@ type ListRecords struct {
 	Limit         uint32                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	KeysOnly      bool                   `protobuf:"varint,5,opt,name=keys_only,json=keysOnly,proto3" json:"keys_only,omitempty"`
 	Reverse       bool                   `protobuf:"varint,6,opt,name=reverse,proto3" json:"reverse,omitempty"` // the last ones first
+	Count         bool                   `protobuf:"varint,135,opt,name=count,proto3" json:"count,omitempty"`   // count the whole range; unknown to 0.5.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1172,12 +1173,20 @@ func (x *ListRecords) GetReverse() bool {
 	return false
 }
 
+func (x *ListRecords) GetCount() bool {
+	if x != nil {
+		return x.Count
+	}
+	return false
+}
+
 type RecordsPage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Revision      uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"` // that the page is of
 	Records       []*fsmpb.Record        `protobuf:"bytes,2,rep,name=records,proto3" json:"records,omitempty"`
 	More          bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	Compacted     uint64                 `protobuf:"varint,4,opt,name=compacted,proto3" json:"compacted,omitempty"`
+	Count         uint64                 `protobuf:"varint,135,opt,name=count,proto3" json:"count,omitempty"` // of the whole range, if asked for; 0.5.0 leaves it zero
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1236,6 +1245,13 @@ func (x *RecordsPage) GetMore() bool {
 func (x *RecordsPage) GetCompacted() uint64 {
 	if x != nil {
 		return x.Compacted
+	}
+	return 0
+}
+
+func (x *RecordsPage) GetCount() uint64 {
+	if x != nil {
+		return x.Count
 	}
 	return 0
 }
@@ -4037,19 +4053,21 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"ReadResult\x12\x14\n" +
 	"\x05found\x18\x01 \x01(\bR\x05found\x12.\n" +
 	"\x06record\x18\x02 \x01(\v2\x16.oarlock.fsm.v1.RecordR\x06record\x12\x1c\n" +
-	"\tcompacted\x18\x03 \x01(\x04R\tcompacted\"\x8e\x01\n" +
+	"\tcompacted\x18\x03 \x01(\x04R\tcompacted\"\xa5\x01\n" +
 	"\vListRecords\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\fR\x02to\x12\x0e\n" +
 	"\x02at\x18\x03 \x01(\x04R\x02at\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1b\n" +
 	"\tkeys_only\x18\x05 \x01(\bR\bkeysOnly\x12\x18\n" +
-	"\areverse\x18\x06 \x01(\bR\areverse\"\x8d\x01\n" +
+	"\areverse\x18\x06 \x01(\bR\areverse\x12\x15\n" +
+	"\x05count\x18\x87\x01 \x01(\bR\x05count\"\xa4\x01\n" +
 	"\vRecordsPage\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x120\n" +
 	"\arecords\x18\x02 \x03(\v2\x16.oarlock.fsm.v1.RecordR\arecords\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x1c\n" +
-	"\tcompacted\x18\x04 \x01(\x04R\tcompacted\"H\n" +
+	"\tcompacted\x18\x04 \x01(\x04R\tcompacted\x12\x15\n" +
+	"\x05count\x18\x87\x01 \x01(\x04R\x05count\"H\n" +
 	"\x06Former\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\x04R\x06before\x12\x14\n" +

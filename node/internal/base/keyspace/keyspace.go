@@ -32,6 +32,7 @@ func ruleOf(name string) (_ rule, rest string) {
 		{prefix: Prefix + "cron/", shardKey: escapedElement(0)},
 		{prefix: Kinds, shardKey: func(string) string { return Kinds }},
 		{prefix: Entities, shardKey: entityKey, isData: isEntityData},
+		{prefix: Prefix + "etcd/", shardKey: escapedElement(0), isData: isEtcdKey},
 		{prefix: Prefix + "ids/", shardKey: func(sequence string) string { return sequence }},
 		{prefix: Prefix + "pool/", local: true},
 		{prefix: Prefix + "pools/", local: true},
@@ -70,6 +71,12 @@ func IsData(name string, hasTTL bool) bool {
 		return r.isData(rest, hasTTL)
 	}
 	return name != "" && !Reserved(name)
+}
+
+// isEtcdKey tells the keys of a keyspace of module etcdapi from its leases and other records.
+func isEtcdKey(rest string, _ bool) bool {
+	_, record, _ := strings.Cut(rest, "/")
+	return strings.HasPrefix(record, "k/")
 }
 
 // escapedElement returns a function that unescapes one element of a path. A bad path gives "".

@@ -45,7 +45,7 @@ func Records(m *fsm.Machine, q *wire.ListRecords) *wire.RecordsPage {
 	var compacted *fsm.CompactedError
 	page, err := m.List(fsm.ListQuery{
 		From: q.GetFrom(), To: q.GetTo(), At: fsm.Revision(q.GetAt()), Limit: int(q.GetLimit()), Bytes: PageBytes,
-		KeysOnly: q.GetKeysOnly(), Reverse: q.GetReverse(),
+		KeysOnly: q.GetKeysOnly(), Reverse: q.GetReverse(), Count: q.GetCount(),
 	})
 	switch {
 	case errors.As(err, &compacted):
@@ -57,6 +57,7 @@ func Records(m *fsm.Machine, q *wire.ListRecords) *wire.RecordsPage {
 		return nil
 	}
 	out := &wire.RecordsPage{Revision: uint64(page.Revision), More: page.More, Records: make([]*fsmpb.Record, len(page.Records))}
+	out.Count = uint64(page.Count)
 	for i := range page.Records {
 		out.Records[i] = wireRecord(&page.Records[i])
 	}
