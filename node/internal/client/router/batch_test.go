@@ -15,7 +15,7 @@ import (
 	"github.com/oarlock/oarlock/transport/rpc"
 )
 
-// The writes to two shards share a request, unless the peer is too old. A write whose ticket cannot
+// The writes to two shards share a request, unless the peer is too old. A write whose ID cannot
 // be redeemed may have been done.
 func TestSet_SendBatch(t *testing.T) {
 	type peerReplies = map[uint16]wire.Message // The peer refuses other methods.
@@ -31,7 +31,7 @@ func TestSet_SendBatch(t *testing.T) {
 		"Together":       {peerReplies{wire.MethodNodeBatch: both}, [2]wire.Outcome{done, done}, 2},
 		"OlderPeer":      {peerReplies{wire.MethodBatch: &wire.BatchReply{Replies: ok}}, [2]wire.Outcome{done, done}, 5},
 		"SlowShard":      {peerReplies{wire.MethodNodeBatch: slow, wire.MethodCollect: &wire.BatchReply{Replies: ok}}, [2]wire.Outcome{done, done}, 4},
-		"TicketExpired":  {peerReplies{wire.MethodNodeBatch: slow, wire.MethodCollect: &wire.BatchReply{}}, [2]wire.Outcome{unknown, done}, 4},
+		"BatchExpired":   {peerReplies{wire.MethodNodeBatch: slow, wire.MethodCollect: &wire.BatchReply{}}, [2]wire.Outcome{unknown, done}, 4},
 		"CollectRefused": {peerReplies{wire.MethodNodeBatch: slow}, [2]wire.Outcome{unknown, done}, 4},
 		"ShortReply":     {peerReplies{wire.MethodNodeBatch: &wire.NodeBatchReply{}}, [2]wire.Outcome{unknown, unknown}, 2},
 	} {
@@ -80,13 +80,13 @@ func TestSet_HandleNodeBatch_Malformed(t *testing.T) {
 }
 
 // A batch that nobody collects is forgotten, and its waiting operations are withdrawn.
-func TestTickets_Expire(t *testing.T) {
+func TestSlowBatches_Expire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var all tickets
+		var all slowBatches
 		op := commit.NewOp(put(1))
-		ticket := all.issue(&receivedBatch{queued: []commit.Op{op}, replies: make([]*wire.OwnerReply, 1)}, time.Second)
+		id := all.issue(&receivedBatch{queued: []commit.Op{op}, replies: make([]*wire.OwnerReply, 1)}, time.Second)
 		time.Sleep(2 * time.Second)
-		if kept, waiting := all.redeem(ticket) != nil, op.Abandon(); kept || waiting {
+		if kept, waiting := all.redeem(id) != nil, op.Abandon(); kept || waiting {
 			t.Errorf("got a batch: %v, and a waiting operation: %v, want neither", kept, waiting)
 		}
 	})

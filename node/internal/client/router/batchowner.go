@@ -33,7 +33,7 @@ func (r *Router) HandleBatch(ctx context.Context, encoded [][]byte) wire.Message
 	return &wire.BatchReply{Replies: b.await(ctx)}
 }
 
-// HandleNodeBatch is HandleBatch for several shards. A slow shard gets a ticket for HandleCollect, so
+// HandleNodeBatch is HandleBatch for several shards. A slow shard gets an ID for HandleCollect, so
 // that it does not delay the other replies. After an error nothing was done.
 func (s *Set) HandleNodeBatch(ctx context.Context, q *wire.NodeBatchRequest) (wire.Message, error) {
 	batches, ops := make([]*receivedBatch, len(q.GetBatches())), 0
@@ -51,7 +51,7 @@ func (s *Set) HandleNodeBatch(ctx context.Context, q *wire.NodeBatchRequest) (wi
 		b.offer()
 		fastest = min(fastest, b.pace())
 	}
-	// A shard is slow only beside a faster one, because a ticket may cost the caller a round trip.
+	// A shard is slow only beside a faster one, because collecting may cost the caller a round trip.
 	patience := max(s.pacer.Patience(), 2*fastest)
 	// An operation waits for the entry in flight, and then for its own.
 	soon, cancel := context.WithTimeout(ctx, min(2*patience, s.rt.AttemptTimeout()/2))
@@ -67,15 +67,15 @@ func (s *Set) HandleNodeBatch(ctx context.Context, q *wire.NodeBatchRequest) (wi
 		if b.answered(soon.Done()) || ctx.Err() != nil {
 			reply.Outcomes[i] = &wire.BatchOutcome{Replies: b.await(ctx)}
 		} else {
-			reply.Outcomes[i] = &wire.BatchOutcome{Ticket: s.tickets.issue(b, s.rt.AttemptTimeout())}
+			reply.Outcomes[i] = &wire.BatchOutcome{Ticket: s.slowBatches.issue(b, s.rt.AttemptTimeout())}
 		}
 	}
 	return reply, nil
 }
 
-// HandleCollect waits for the replies to the batch with the ticket.
-func (s *Set) HandleCollect(ctx context.Context, ticket uint64) *wire.BatchReply {
-	b := s.tickets.redeem(ticket)
+// HandleCollect waits for the replies to the batch with the ID.
+func (s *Set) HandleCollect(ctx context.Context, id uint64) *wire.BatchReply {
+	b := s.slowBatches.redeem(id)
 	if b == nil {
 		return &wire.BatchReply{}
 	}
@@ -141,36 +141,38 @@ func (b *receivedBatch) await(ctx context.Context) []*wire.OwnerReply {
 	return b.replies
 }
 
-// tickets holds the batches whose replies a peer has yet to collect. The zero value is ready to use.
-type tickets struct {
+// slowBatches holds the batches whose replies a peer has yet to collect. The zero value is ready to use.
+//
+// The released name of a batch ID in the protobuf messages is Ticket.
+type slowBatches struct {
 	mu      sync.Mutex // guards batches
 	batches map[uint64]*receivedBatch
 }
 
-// issue returns a ticket for b. The batch is abandoned unless the ticket is redeemed in time.
-func (t *tickets) issue(b *receivedBatch, valid time.Duration) uint64 {
-	ticket := rand.Uint64() | 1 // A counter would repeat the tickets of an earlier process.
+// issue returns an ID for b. The batch is abandoned unless the ID is redeemed in time.
+func (t *slowBatches) issue(b *receivedBatch, valid time.Duration) uint64 {
+	id := rand.Uint64() | 1 // A counter would repeat the IDs of an earlier process.
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.batches == nil {
 		t.batches = map[uint64]*receivedBatch{}
 	}
-	t.batches[ticket] = b
-	time.AfterFunc(valid, func() { t.expire(ticket) })
-	return ticket
+	t.batches[id] = b
+	time.AfterFunc(valid, func() { t.expire(id) })
+	return id
 }
 
-// redeem removes and returns the ticket's batch, or nil.
-func (t *tickets) redeem(ticket uint64) *receivedBatch {
+// redeem removes and returns the ID's batch, or nil.
+func (t *slowBatches) redeem(id uint64) *receivedBatch {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	b := t.batches[ticket]
-	delete(t.batches, ticket)
+	b := t.batches[id]
+	delete(t.batches, id)
 	return b
 }
 
-func (t *tickets) expire(ticket uint64) {
-	b := t.redeem(ticket)
+func (t *slowBatches) expire(id uint64) {
+	b := t.redeem(id)
 	if b == nil {
 		return
 	}
