@@ -224,7 +224,9 @@ var levels = [][]string{
 	{"shard/commit", "cluster/topology", "cluster/bootstrap", "cluster/fitness"},
 	{"shard/expiry", "shard/waiters"},
 	{"shard"},
-	{"client/router", "shard/worker", "client/forward/inflight"},
+	{"client/router", "shard/worker", "client/forward/inflight", "client/forward/mux", "client/forward/port"},
+	{"client/forward/hop"},
+	{"client/forward/legacy", "client/forward/shared"},
 	{"client/session", "client/feed", "client/forward", "client/call", "cluster/balance", "cluster/planner", "storage/backup", "client/ratelimit"},
 	{"cluster/reconcile", "cluster/departure"},
 	{"cluster/recovery"},
@@ -235,7 +237,7 @@ var levels = [][]string{
 // its subpackages may import.
 var features = map[string][]string{
 	"node/admin":     {"taskstore", "bridge", "base/keyspace", "base/printable", "storage/writeback"},
-	"node/app":       {"bridge", "base/printable", "base/syncx", "service", "service/settings"},
+	"node/app":       {"bridge", "client/forward", "base/printable", "base/syncx", "service", "service/settings"},
 	"node/barrier":   nil,
 	"node/call":      {"base", "client/call", "base/codec", "wire"},
 	"node/cli":       {"service", "service/settings", "storage/backup", "base", "cluster/bootstrap", "bridge", "base/cronexpr", "base/keyspace", "base/printable", "base/syncx", "cluster/topology", "storage/writeback"},
@@ -247,7 +249,7 @@ var features = map[string][]string{
 	"node/fence":     nil,
 	"node/ids":       nil,
 	"node/limit":     {"bridge", "client/gcra", "client/ratelimit"},
-	"node/metrics":   {"bridge", "base/printable"},
+	"node/metrics":   {"bridge", "base/printable", "client/forward/hop"},
 	"node/nodetest":  {"storage/datadir", "env"}, // Package env has the tests' inspector.
 	"node/pool":      {"base", "bridge", "client/call", "client/router", "cluster/assign", "base/syncx"},
 	"node/task":      {"taskstore", "base", "bridge", "client/call", "client/forward/inflight", "cluster/assign", "base/codec", "base/hold", "base/keyspace", "base/printable", "base/syncx"},

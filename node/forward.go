@@ -28,7 +28,7 @@ type ForwardOptions struct {
 }
 
 // Forward returns an HTTP handler that runs h on the node that owns the shard of the request's key,
-// either locally or through a reverse proxy. Every node must serve the handler in the same way,
+// whichever node receives the request. Every node must serve the handler in the same way,
 // under the same paths, on its [Node.ForwardListener] or at the address in its "http" tag (see
 // [ForwardOptions]). Within h, [OwnershipOf] returns the ownership under which it runs. Forward
 // panics if key or h is nil.
@@ -40,10 +40,10 @@ type ForwardOptions struct {
 // run. If too many requests are already waiting, that response comes at once.
 //
 // A request is retried on another node only if h certainly did not run. Otherwise the response is
-// 502. To make that certain, the owner asks for the body, even an empty one, before it runs h,
-// which costs one extra round trip. A forwarded request is never forwarded a second time.
+// 502, or is aborted if it has begun. Call [Node.ConfigureServer] on every node. Without it, each
+// request takes a connection of its own and an extra round trip.
 //
-// Nothing that runs before h may read the body, so key must not call [http.Request.FormValue], for
+// Nothing that runs before Forward may read the body, so key must not call [http.Request.FormValue], for
 // example. A request whose form has been read gets a 500 response. So does a request whose key
 // differs on the owner. A request that net/http refuses to send, for example because of an invalid
 // header, gets a 400 response at once.
@@ -51,20 +51,21 @@ type ForwardOptions struct {
 // # What the handler sees
 //
 // Both key and h see the request as it reached the first node, with the client's RemoteAddr, Proto,
-// TLS state and headers. Only TLS keying material cannot be exported on another node. The
-// forwarding node signs these values with a key from the owner's cluster port, so an HTTP client
-// can neither forge nor replay them. If either node runs release 0.1.0, key and h see the
+// TLS state and headers. Only TLS keying material cannot be exported on another node. An HTTP client
+// can neither forge nor replay these values. If either node runs release 0.1.0, key and h see the
 // forwarding node's connection instead.
 //
 // Middleware around the returned handler runs on every node that the request passes through. On the
-// owner it sees the forwarding node's connection and "Accept-Encoding: identity", so that only the
-// first node compresses. Response headers from the middleware of both nodes reach the client. If
+// owner it sees "Accept-Encoding: identity", so that only the first node compresses. Without
+// ConfigureServer, it also sees the forwarding node's connection there.
+//
+// Response headers from the middleware of both nodes reach the client. If
 // both set the same header or cookie before h runs, the owner's value is used.
 //
 // # Writing the handler
 //
-// Anything that must happen once, or that takes locks or permits, belongs in h and not in
-// middleware. So does anything that is derived from the client's connection.
+// Anything that must happen once, or that takes locks or permits, belongs in h or in the middleware
+// of [AfterForward].
 //
 // State that h keeps in memory is valid for one ownership only. Discard it when the token from
 // OwnershipOf changes, because other nodes may have changed the data in the meantime. The handler
@@ -73,7 +74,10 @@ type ForwardOptions struct {
 // The handler must not wait for another request that goes through Forward, or a handover will wait
 // for both. Use this package's calls instead.
 //
-// The request's context ends when the ownership is lost. Between checking the context and causing
+// The request's context ends with the ownership. About a second later its connection ends too, even if
+// it was hijacked and h has returned. Only a response that has not begun by then can still be sent.
+//
+// Between checking the context and causing
 // an effect, there is a window in which the next owner may run h for the same key. Only the fencing
 // token closes that window, as in o.Shard().Guarded(o).
 //
@@ -88,6 +92,9 @@ type ForwardOptions struct {
 // longer than that fails if its body does not fit into the server's 4 KiB buffer. If RequestTimeout
 // is below ReadTimeout, the request gets the 503 response first.
 //
+// When the server shuts down, WebSockets get a close frame with status 1001, and the contexts of event
+// streams end. If the owner's machine is lost, forwarded requests end within 3 s after the shard has moved.
+//
 // A restart fails no requests if the process calls [Node.HandOver], [http.Server.Shutdown] and
 // [Node.Shutdown], in that order. A closed node still forwards to owners that have the tag and were
 // already running when it closed. Such a request starts only once its body does.
@@ -101,6 +108,7 @@ func (n *Node) Forward(key func(*http.Request) string, opts *ForwardOptions, h h
 // ForwardListener returns a listener for the requests that other nodes forward to this node. Serve it
 // with the same [http.Server] as the clients, once all handlers are registered:
 //
+//	n.ConfigureServer(srv)
 //	go srv.Serve(n.ForwardListener())
 //
 // The requests travel over the cluster port, so [Config.Secret] or [Config.TLS] protects them. Use
@@ -111,7 +119,42 @@ func (n *Node) Forward(key func(*http.Request) string, opts *ForwardOptions, h h
 // port and the accepted connections open. Closing the node closes them all, and Accept then returns
 // an error that wraps both [net.ErrClosed] and [ErrClosed]. ForwardListener returns the same listener
 // until that listener is closed.
-func (n *Node) ForwardListener() net.Listener { return n.forwards.Listener() }
+func (n *Node) ForwardListener() net.Listener { return n.forwards.Port.Listener() }
+
+// ConfigureServer prepares srv for forwarded requests. Call it after setting srv.Handler, which it
+// wraps, and before srv serves:
+//
+//	n.ConfigureServer(srv)
+//	go srv.Serve(n.ForwardListener())
+//
+// Each peer then sends its requests over one shared connection, which is several times faster, unless
+// this node has the tag of [ForwardOptions]. If this node crashes or freezes, the requests of the next
+// 250 ms may get 502. The middleware of srv sees the client's connection of a forwarded request. When srv
+// shuts down, the WebSockets and event streams of all its routes end cleanly.
+//
+// The timeouts and limits of the server that the client has reached apply to such requests. ConnState and
+// ConnContext see one connection for each peer. If srv.Protocols is set, it must include HTTP/1.
+func (n *Node) ConfigureServer(srv *http.Server) { n.forwards.ConfigureServer(srv) }
+
+// AfterForward returns middleware that runs the given middleware once, on the node that answers. Apply
+// it to the handler of a Forward method, or to an [http.ServeMux]:
+//
+//	srv.Handler = node.AfterForward(authenticate)(mux)
+//	router.With(node.AfterForward(authenticate)).Handle("/rooms/{id}", rooms.Forward(id)) // chi
+//
+// For a route of Forward, the middleware runs on the key's holder, after the key function and just
+// before the handler. It may read the body, and a handover waits for it. It does not run if no holder is
+// reached. For any other route, it runs where it was applied.
+//
+// AfterForward finds Forward behind a ServeMux and behind other results of AfterForward. If any other
+// router or wrapper lies between the two, the middleware runs on both nodes, and a warning says so.
+// AfterForward panics if middleware is nil.
+func AfterForward(middleware func(http.Handler) http.Handler) func(http.Handler) http.Handler {
+	if middleware == nil {
+		panic("node: AfterForward needs middleware")
+	}
+	return func(next http.Handler) http.Handler { return forward.Defer(middleware, next) }
+}
 
 func (n *Node) forwardConfig(key func(*http.Request) string, opts *ForwardOptions, h http.Handler) forward.Config {
 	_, secured := n.net.transport.(*secure.Transport)
@@ -134,6 +177,9 @@ func (n *Node) forwardConfig(key func(*http.Request) string, opts *ForwardOption
 	}
 	return c
 }
+
+// findOwner asks for the owner of a shard, which the router then remembers.
+func (n *Node) findOwner(ctx context.Context, shard int) { _, _, _ = n.Owner(ctx, shard) }
 
 type ownershipKey struct{}
 

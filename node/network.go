@@ -81,8 +81,8 @@ func (n *Node) openNetwork(ctx context.Context) error {
 		return err
 	}
 	n.peers = peer.New(n.rt, n.dir, n.net.transport, n.rpcOptions())
-	n.forwards = forward.NewService(n.rt, n.peers)
-	n.net.accepting.Go(n.forwards.UseTransport(n.net.transport)) // Stops when the transport is closed.
+	n.forwards = forward.NewService(n.rt, n.peers, n.net.transport, n.findOwner)
+	n.net.accepting.Go(n.forwards.Port.AcceptLoop) // Stops when the transport is closed.
 	if err := n.peers.ProbeFormer(ctx); err != nil {
 		return err
 	}

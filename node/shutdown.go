@@ -88,7 +88,7 @@ func (n *Node) retire(ctx context.Context, restartWait time.Duration) error {
 	var drained sync.WaitGroup
 	// Stops within the drain timeout or when ctx ends.
 	drained.Go(func() { n.callbacks.Drain(ctx, n.cfg.DrainTimeout) })
-	drained.Go(func() { n.forwards.PrepareToClose(ctx) }) // Stops within one attempt's timeout.
+	drained.Go(func() { n.forwards.Legacy.PrepareToClose(ctx) }) // Stops within one attempt's timeout.
 	yieldErr := n.yieldShards(ctx)
 	lateErr := n.hooks.awaitLateWork(ctx)
 	last, err := n.awaitTurn(ctx, restartWait)
@@ -109,8 +109,10 @@ func (n *Node) retire(ctx context.Context, restartWait time.Duration) error {
 	} else {
 		lastWrites()
 	}
+	drainRequests := n.forwards.StopServing()
 	n.leaveGossip(ctx)
 	drainCalls(ctx)
+	drainRequests(ctx)
 	return errors.Join(yieldErr, lateErr, err)
 }
 

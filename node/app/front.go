@@ -1,9 +1,10 @@
 package app
 
 import (
-	"net"
 	"net/http"
 	"strings"
+
+	"github.com/oarlock/oarlock/node/internal/client/forward"
 )
 
 const readyPath = "/readyz"
@@ -19,7 +20,7 @@ func (h *frontHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	instance := h.work.instance
 	// A balancer of TCP connections moves a client only when the client reconnects. Closing an idle
 	// connection would race with the client's next request, so a response announces the close.
-	if instance.Stopping() && h.isFromClient(r) && r.Header.Get("Upgrade") == "" {
+	if instance.Stopping() && !forward.IsForwarded(r) && r.Header.Get("Upgrade") == "" {
 		w.Header().Set("Connection", "close")
 	}
 	if h.isProbe(r) {
@@ -27,12 +28,6 @@ func (h *frontHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	h.next.ServeHTTP(w, r)
-}
-
-// isFromClient reports whether a request has arrived at --http, and not on the cluster port.
-func (h *frontHandler) isFromClient(r *http.Request) bool {
-	local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
-	return ok && local.Port == h.work.listener.Addr().(*net.TCPAddr).Port
 }
 
 func (h *frontHandler) isProbe(r *http.Request) bool {

@@ -2,7 +2,6 @@ package app
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/service"
 )
 
@@ -27,8 +27,9 @@ type work struct {
 	ctx        context.Context // of the set-up and the goroutines
 	cancel     context.CancelFunc
 	goroutines syncx.Tasks
-	started    syncx.Signal // fires once the node can serve the requests that its work attracts
-	server     *http.Server // nil unless the set-up has succeeded
+	started    syncx.Signal                      // fires once the node can serve the requests that its work attracts
+	middleware []func(http.Handler) http.Handler // of App.Use
+	server     *http.Server                      // nil unless the set-up has succeeded
 	serving    sync.WaitGroup
 }
 
@@ -51,14 +52,12 @@ func (w *work) Start(ctx context.Context, i *service.Instance) error {
 		return nil
 	}
 	w.server = a.Server
-	w.server.Handler = &frontHandler{work: w, mux: mux, next: w.server.Handler}
-	public, scheme := w.listener, "http"
-	if w.server.TLSConfig != nil {
-		public, scheme = tls.NewListener(public, w.server.TLSConfig.Clone()), "https"
-	}
-	for _, l := range []net.Listener{public, i.Node.ForwardListener()} {
-		w.serving.Go(func() { i.Serve(w.server, l) }) // Stops in finishRequests.
-	}
+	a.installMiddleware()
+	w.server.Handler = &frontHandler{work: w, mux: a.Mux, next: w.server.Handler}
+	i.Node.ConfigureServer(w.server)
+	scheme := w.serveClients()
+	forwarded := i.Node.ForwardListener()
+	w.serving.Go(func() { i.Serve(w.server, forwarded) }) // Stops in finishRequests.
 	w.started.Fire()
 	w.log.Info("serving requests", "http", scheme+"://"+w.listener.Addr().String())
 	return nil
@@ -103,6 +102,9 @@ func (w *work) finishRequests(ctx context.Context) {
 		w.instance.Node.Logger().Warn("closing HTTP requests that have not finished in time", "err", err)
 		w.server.Close()
 	}
+	hijacked := bridge.Of(w.instance.Node).Forwards.Requests
+	hijacked.Stop()
+	hijacked.Wait(ctx)
 }
 
 func (w *work) endGoroutines(ctx context.Context) error {

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 const defaultWait = 4 * time.Second
@@ -28,9 +29,9 @@ type Collector struct {
 	events   *events
 	sources  []*source
 
-	ctx    context.Context // of the sources' reads
-	cancel context.CancelFunc
-	remove func() // removes the observer
+	ctx      context.Context // of the sources' reads
+	cancel   context.CancelFunc
+	removers []func() // of the observers
 }
 
 var _ prometheus.Collector = (*Collector)(nil)
@@ -43,14 +44,16 @@ func New(n *node.Node, o *Options) *Collector {
 		c.wait = o.Wait
 	}
 	c.ctx, c.cancel = context.WithCancel(context.WithValue(context.Background(), ownCall{}, true))
-	c.remove = n.AddObserver(c.events.observer())
+	c.removers = []func(){n.AddObserver(c.events.observer()), bridge.Of(n).Forwards.Observe(c.events.forwardObserver())}
 	return c
 }
 
 // Close stops counting and cancels the reads in progress. It does not unregister the collector, and
 // may be called more than once. A collector that lives as long as its node need not be closed.
 func (c *Collector) Close() {
-	c.remove()
+	for _, remove := range c.removers {
+		remove()
+	}
 	c.cancel()
 }
 

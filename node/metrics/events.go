@@ -24,6 +24,8 @@ type events struct {
 	lastRTT          family
 	methodCalls      *prometheus.CounterVec
 	methodDurations  *prometheus.HistogramVec
+	forwards         *prometheus.CounterVec
+	forwardDurations *prometheus.HistogramVec
 
 	ops   sync.Map // from opKey to *opMetrics
 	peers sync.Map // from a node's UUID to its last round-trip time
@@ -64,6 +66,9 @@ func newEvents() *events {
 
 		methodCalls:     counters("oarlock_method_calls_total", "Calls to the owner of a key that have ended on this node.", "method", "outcome"),
 		methodDurations: prometheus.NewHistogramVec(latency("oarlock_method_duration_seconds", "Duration of calls to the owner of a key, including the handler."), []string{"method"}),
+
+		forwards:         counters("oarlock_forwarded_requests_total", "HTTP requests that this node has forwarded, or has tried to.", "outcome"),
+		forwardDurations: prometheus.NewHistogramVec(latency("oarlock_forward_duration_seconds", "Duration of forwarded HTTP requests, including the handler."), []string{"outcome"}),
 	}
 	// Prometheus misses the first increase of a series that does not start at zero.
 	for _, cause := range []node.OwnershipCause{node.CauseFirst, node.CauseHandover, node.CauseFailover} {
@@ -79,7 +84,7 @@ func newEvents() *events {
 }
 
 func (e *events) collectors() []prometheus.Collector {
-	return []prometheus.Collector{e.calls, e.failures, e.durations, e.waits, e.ownerships, e.syncs, e.rtts, e.methodCalls, e.methodDurations}
+	return []prometheus.Collector{e.calls, e.failures, e.durations, e.waits, e.ownerships, e.syncs, e.rtts, e.methodCalls, e.methodDurations, e.forwards, e.forwardDurations}
 }
 
 func (e *events) observer() node.Observer {

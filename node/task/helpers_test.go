@@ -136,6 +136,7 @@ func (f *fleet) open(i int) *instance {
 		}
 	}
 	f.t.Cleanup(func() { in.server.Close() })
+	n.ConfigureServer(in.server)
 	go in.server.Serve(n.ForwardListener()) // Stops with the server.
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -13,6 +13,7 @@ import (
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/client/call"
+	"github.com/oarlock/oarlock/node/internal/client/forward"
 	"github.com/oarlock/oarlock/node/internal/client/ratelimit"
 	"github.com/oarlock/oarlock/node/internal/cluster/pace"
 )
@@ -39,6 +40,7 @@ type Parts struct {
 	Pace       *pace.Monitor
 	Gossip     *membership.Membership
 	Calls      *call.Service
+	Forwards   *forward.Service
 	RateLimits *ratelimit.Service
 	States     *sync.Map // see State
 }

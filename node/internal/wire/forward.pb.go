@@ -21,6 +21,128 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type ForwardEnd_Cause int32
+
+const (
+	ForwardEnd_FAILED      ForwardEnd_Cause = 0
+	ForwardEnd_COMPLETE    ForwardEnd_Cause = 1
+	ForwardEnd_TRUNCATED   ForwardEnd_Cause = 2
+	ForwardEnd_TIMED_OUT   ForwardEnd_Cause = 3
+	ForwardEnd_TOO_LARGE   ForwardEnd_Cause = 4
+	ForwardEnd_CONN_CLOSED ForwardEnd_Cause = 5 // ends a hijacked connection, while the other causes end a body
+)
+
+// Enum value maps for ForwardEnd_Cause.
+var (
+	ForwardEnd_Cause_name = map[int32]string{
+		0: "FAILED",
+		1: "COMPLETE",
+		2: "TRUNCATED",
+		3: "TIMED_OUT",
+		4: "TOO_LARGE",
+		5: "CONN_CLOSED",
+	}
+	ForwardEnd_Cause_value = map[string]int32{
+		"FAILED":      0,
+		"COMPLETE":    1,
+		"TRUNCATED":   2,
+		"TIMED_OUT":   3,
+		"TOO_LARGE":   4,
+		"CONN_CLOSED": 5,
+	}
+)
+
+func (x ForwardEnd_Cause) Enum() *ForwardEnd_Cause {
+	p := new(ForwardEnd_Cause)
+	*p = x
+	return p
+}
+
+func (x ForwardEnd_Cause) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ForwardEnd_Cause) Descriptor() protoreflect.EnumDescriptor {
+	return file_node_internal_wire_forward_proto_enumTypes[0].Descriptor()
+}
+
+func (ForwardEnd_Cause) Type() protoreflect.EnumType {
+	return &file_node_internal_wire_forward_proto_enumTypes[0]
+}
+
+func (x ForwardEnd_Cause) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ForwardEnd_Cause.Descriptor instead.
+func (ForwardEnd_Cause) EnumDescriptor() ([]byte, []int) {
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{14, 0}
+}
+
+type ForwardResponse_Action int32
+
+const (
+	ForwardResponse_NONE               ForwardResponse_Action = 0
+	ForwardResponse_REFUSE             ForwardResponse_Action = 1 // the handler has not run, and will not
+	ForwardResponse_FLUSH              ForwardResponse_Action = 2
+	ForwardResponse_SEND_BODY          ForwardResponse_Action = 3
+	ForwardResponse_LIFT_READ_DEADLINE ForwardResponse_Action = 4
+	ForwardResponse_SET_WRITE_DEADLINE ForwardResponse_Action = 5
+	ForwardResponse_HIJACK             ForwardResponse_Action = 6
+	ForwardResponse_CLOSE_WRITE        ForwardResponse_Action = 7
+)
+
+// Enum value maps for ForwardResponse_Action.
+var (
+	ForwardResponse_Action_name = map[int32]string{
+		0: "NONE",
+		1: "REFUSE",
+		2: "FLUSH",
+		3: "SEND_BODY",
+		4: "LIFT_READ_DEADLINE",
+		5: "SET_WRITE_DEADLINE",
+		6: "HIJACK",
+		7: "CLOSE_WRITE",
+	}
+	ForwardResponse_Action_value = map[string]int32{
+		"NONE":               0,
+		"REFUSE":             1,
+		"FLUSH":              2,
+		"SEND_BODY":          3,
+		"LIFT_READ_DEADLINE": 4,
+		"SET_WRITE_DEADLINE": 5,
+		"HIJACK":             6,
+		"CLOSE_WRITE":        7,
+	}
+)
+
+func (x ForwardResponse_Action) Enum() *ForwardResponse_Action {
+	p := new(ForwardResponse_Action)
+	*p = x
+	return p
+}
+
+func (x ForwardResponse_Action) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ForwardResponse_Action) Descriptor() protoreflect.EnumDescriptor {
+	return file_node_internal_wire_forward_proto_enumTypes[1].Descriptor()
+}
+
+func (ForwardResponse_Action) Type() protoreflect.EnumType {
+	return &file_node_internal_wire_forward_proto_enumTypes[1]
+}
+
+func (x ForwardResponse_Action) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ForwardResponse_Action.Descriptor instead.
+func (ForwardResponse_Action) EnumDescriptor() ([]byte, []int) {
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{15, 0}
+}
+
 // ForwardKeyRequest asks for the key with which HTTP requests for the callee are signed.
 type ForwardKeyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -239,7 +361,7 @@ func (x *ForwardStartReply) GetStarted() bool {
 	return false
 }
 
-// ForwardOriginRequest asks the forwarding node for the ForwardOrigin that a ticket stands for.
+// ForwardOriginRequest asks the forwarding node for the ForwardOrigin that a reference stands for.
 type ForwardOriginRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -310,7 +432,7 @@ type ForwardOrigin struct {
 	Tls              *ForwardTLS            `protobuf:"bytes,12,opt,name=tls,proto3" json:"tls,omitempty"`
 	RequestHeader    []*ForwardField        `protobuf:"bytes,13,rep,name=request_header,json=requestHeader,proto3" json:"request_header,omitempty"`    // a field without values was absent
 	ResponseHeader   []*ForwardField        `protobuf:"bytes,14,rep,name=response_header,json=responseHeader,proto3" json:"response_header,omitempty"` // set by middleware on the forwarding node
-	Sender           string                 `protobuf:"bytes,15,opt,name=sender,proto3" json:"sender,omitempty"`                                       // only in a ticket, which also has attempt and age
+	Sender           string                 `protobuf:"bytes,15,opt,name=sender,proto3" json:"sender,omitempty"`                                       // the forwarding node; up to 0.5.0 only in a reference, beside attempt and age
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -759,6 +881,383 @@ func (x *ForwardProbeReply) GetHint() string {
 	return ""
 }
 
+// ForwardDeadlineRequest asks the forwarding node to move a deadline of the client's connection.
+type ForwardDeadlineRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Attempt       []byte                 `protobuf:"bytes,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Write         bool                   `protobuf:"varint,3,opt,name=write,proto3" json:"write,omitempty"`     // the write deadline, and otherwise the read deadline
+	Timeout       int64                  `protobuf:"varint,4,opt,name=timeout,proto3" json:"timeout,omitempty"` // nanoseconds from now, or 0 for no deadline
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForwardDeadlineRequest) Reset() {
+	*x = ForwardDeadlineRequest{}
+	mi := &file_node_internal_wire_forward_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForwardDeadlineRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForwardDeadlineRequest) ProtoMessage() {}
+
+func (x *ForwardDeadlineRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_forward_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForwardDeadlineRequest.ProtoReflect.Descriptor instead.
+func (*ForwardDeadlineRequest) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ForwardDeadlineRequest) GetHeader() *Header {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *ForwardDeadlineRequest) GetAttempt() []byte {
+	if x != nil {
+		return x.Attempt
+	}
+	return nil
+}
+
+func (x *ForwardDeadlineRequest) GetWrite() bool {
+	if x != nil {
+		return x.Write
+	}
+	return false
+}
+
+func (x *ForwardDeadlineRequest) GetTimeout() int64 {
+	if x != nil {
+		return x.Timeout
+	}
+	return 0
+}
+
+type ForwardDeadlineReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForwardDeadlineReply) Reset() {
+	*x = ForwardDeadlineReply{}
+	mi := &file_node_internal_wire_forward_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForwardDeadlineReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForwardDeadlineReply) ProtoMessage() {}
+
+func (x *ForwardDeadlineReply) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_forward_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForwardDeadlineReply.ProtoReflect.Descriptor instead.
+func (*ForwardDeadlineReply) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{12}
+}
+
+// ForwardRequest begins a stream.
+type ForwardRequest struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Method          []byte                 `protobuf:"bytes,1,opt,name=method,proto3" json:"method,omitempty"`
+	Uri             []byte                 `protobuf:"bytes,2,opt,name=uri,proto3" json:"uri,omitempty"`
+	Origin          *ForwardOrigin         `protobuf:"bytes,3,opt,name=origin,proto3" json:"origin,omitempty"` // with all request headers
+	Route           string                 `protobuf:"bytes,4,opt,name=route,proto3" json:"route,omitempty"`   // the key's shard or hash, which must be the same on both nodes
+	Trailer         []*ForwardField        `protobuf:"bytes,5,rep,name=trailer,proto3" json:"trailer,omitempty"`
+	MoreBody        bool                   `protobuf:"varint,6,opt,name=more_body,json=moreBody,proto3" json:"more_body,omitempty"` // the rest of the body follows on request
+	CanHijack       bool                   `protobuf:"varint,7,opt,name=can_hijack,json=canHijack,proto3" json:"can_hijack,omitempty"`
+	ReportAdmission bool                   `protobuf:"varint,8,opt,name=report_admission,json=reportAdmission,proto3" json:"report_admission,omitempty"` // other requests wait to learn whether this one is admitted
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *ForwardRequest) Reset() {
+	*x = ForwardRequest{}
+	mi := &file_node_internal_wire_forward_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForwardRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForwardRequest) ProtoMessage() {}
+
+func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_forward_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
+func (*ForwardRequest) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ForwardRequest) GetMethod() []byte {
+	if x != nil {
+		return x.Method
+	}
+	return nil
+}
+
+func (x *ForwardRequest) GetUri() []byte {
+	if x != nil {
+		return x.Uri
+	}
+	return nil
+}
+
+func (x *ForwardRequest) GetOrigin() *ForwardOrigin {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+func (x *ForwardRequest) GetRoute() string {
+	if x != nil {
+		return x.Route
+	}
+	return ""
+}
+
+func (x *ForwardRequest) GetTrailer() []*ForwardField {
+	if x != nil {
+		return x.Trailer
+	}
+	return nil
+}
+
+func (x *ForwardRequest) GetMoreBody() bool {
+	if x != nil {
+		return x.MoreBody
+	}
+	return false
+}
+
+func (x *ForwardRequest) GetCanHijack() bool {
+	if x != nil {
+		return x.CanHijack
+	}
+	return false
+}
+
+func (x *ForwardRequest) GetReportAdmission() bool {
+	if x != nil {
+		return x.ReportAdmission
+	}
+	return false
+}
+
+// ForwardEnd ends what the client sends.
+type ForwardEnd struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cause         ForwardEnd_Cause       `protobuf:"varint,1,opt,name=cause,proto3,enum=oarlock.wire.v1.ForwardEnd_Cause" json:"cause,omitempty"`
+	Error         []byte                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	Limit         int64                  `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"` // with TOO_LARGE
+	Trailer       []*ForwardField        `protobuf:"bytes,4,rep,name=trailer,proto3" json:"trailer,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForwardEnd) Reset() {
+	*x = ForwardEnd{}
+	mi := &file_node_internal_wire_forward_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForwardEnd) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForwardEnd) ProtoMessage() {}
+
+func (x *ForwardEnd) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_forward_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForwardEnd.ProtoReflect.Descriptor instead.
+func (*ForwardEnd) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ForwardEnd) GetCause() ForwardEnd_Cause {
+	if x != nil {
+		return x.Cause
+	}
+	return ForwardEnd_FAILED
+}
+
+func (x *ForwardEnd) GetError() []byte {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
+func (x *ForwardEnd) GetLimit() int64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *ForwardEnd) GetTrailer() []*ForwardField {
+	if x != nil {
+		return x.Trailer
+	}
+	return nil
+}
+
+// ForwardResponse tells the forwarding node what the handler has done. The node writes the header if
+// there is a status, then the accompanying data, and then takes the action.
+type ForwardResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Action        ForwardResponse_Action `protobuf:"varint,1,opt,name=action,proto3,enum=oarlock.wire.v1.ForwardResponse_Action" json:"action,omitempty"`
+	Status        int32                  `protobuf:"varint,2,opt,name=status,proto3" json:"status,omitempty"`
+	Header        []*ForwardField        `protobuf:"bytes,3,rep,name=header,proto3" json:"header,omitempty"`
+	LacksPreset   bool                   `protobuf:"varint,4,opt,name=lacks_preset,json=lacksPreset,proto3" json:"lacks_preset,omitempty"` // the header was written without ForwardOrigin.response_header
+	Trailer       []*ForwardField        `protobuf:"bytes,5,rep,name=trailer,proto3" json:"trailer,omitempty"`
+	Timeout       int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"` // with SET_WRITE_DEADLINE: nanoseconds from now, or 0 for no deadline
+	Hint          string                 `protobuf:"bytes,7,opt,name=hint,proto3" json:"hint,omitempty"`        // with REFUSE: the node that may hold the key
+	Waited        int64                  `protobuf:"varint,8,opt,name=waited,proto3" json:"waited,omitempty"`   // with REFUSE: nanoseconds for which the request waited before its key moved
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForwardResponse) Reset() {
+	*x = ForwardResponse{}
+	mi := &file_node_internal_wire_forward_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForwardResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForwardResponse) ProtoMessage() {}
+
+func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_forward_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
+func (*ForwardResponse) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ForwardResponse) GetAction() ForwardResponse_Action {
+	if x != nil {
+		return x.Action
+	}
+	return ForwardResponse_NONE
+}
+
+func (x *ForwardResponse) GetStatus() int32 {
+	if x != nil {
+		return x.Status
+	}
+	return 0
+}
+
+func (x *ForwardResponse) GetHeader() []*ForwardField {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *ForwardResponse) GetLacksPreset() bool {
+	if x != nil {
+		return x.LacksPreset
+	}
+	return false
+}
+
+func (x *ForwardResponse) GetTrailer() []*ForwardField {
+	if x != nil {
+		return x.Trailer
+	}
+	return nil
+}
+
+func (x *ForwardResponse) GetTimeout() int64 {
+	if x != nil {
+		return x.Timeout
+	}
+	return 0
+}
+
+func (x *ForwardResponse) GetHint() string {
+	if x != nil {
+		return x.Hint
+	}
+	return ""
+}
+
+func (x *ForwardResponse) GetWaited() int64 {
+	if x != nil {
+		return x.Waited
+	}
+	return 0
+}
+
 var File_node_internal_wire_forward_proto protoreflect.FileDescriptor
 
 const file_node_internal_wire_forward_proto_rawDesc = "" +
@@ -823,7 +1322,57 @@ const file_node_internal_wire_forward_proto_rawDesc = "" +
 	"\x03key\x18\x03 \x01(\fR\x03key\"A\n" +
 	"\x11ForwardProbeReply\x12\x18\n" +
 	"\arefused\x18\x01 \x01(\bR\arefused\x12\x12\n" +
-	"\x04hint\x18\x02 \x01(\tR\x04hintB/Z-github.com/oarlock/oarlock/node/internal/wireb\x06proto3"
+	"\x04hint\x18\x02 \x01(\tR\x04hint\"\x93\x01\n" +
+	"\x16ForwardDeadlineRequest\x12/\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x18\n" +
+	"\aattempt\x18\x02 \x01(\fR\aattempt\x12\x14\n" +
+	"\x05write\x18\x03 \x01(\bR\x05write\x12\x18\n" +
+	"\atimeout\x18\x04 \x01(\x03R\atimeout\"\x16\n" +
+	"\x14ForwardDeadlineReply\"\xa8\x02\n" +
+	"\x0eForwardRequest\x12\x16\n" +
+	"\x06method\x18\x01 \x01(\fR\x06method\x12\x10\n" +
+	"\x03uri\x18\x02 \x01(\fR\x03uri\x126\n" +
+	"\x06origin\x18\x03 \x01(\v2\x1e.oarlock.wire.v1.ForwardOriginR\x06origin\x12\x14\n" +
+	"\x05route\x18\x04 \x01(\tR\x05route\x127\n" +
+	"\atrailer\x18\x05 \x03(\v2\x1d.oarlock.wire.v1.ForwardFieldR\atrailer\x12\x1b\n" +
+	"\tmore_body\x18\x06 \x01(\bR\bmoreBody\x12\x1d\n" +
+	"\n" +
+	"can_hijack\x18\a \x01(\bR\tcanHijack\x12)\n" +
+	"\x10report_admission\x18\b \x01(\bR\x0freportAdmission\"\x8b\x02\n" +
+	"\n" +
+	"ForwardEnd\x127\n" +
+	"\x05cause\x18\x01 \x01(\x0e2!.oarlock.wire.v1.ForwardEnd.CauseR\x05cause\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\fR\x05error\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\x03R\x05limit\x127\n" +
+	"\atrailer\x18\x04 \x03(\v2\x1d.oarlock.wire.v1.ForwardFieldR\atrailer\"_\n" +
+	"\x05Cause\x12\n" +
+	"\n" +
+	"\x06FAILED\x10\x00\x12\f\n" +
+	"\bCOMPLETE\x10\x01\x12\r\n" +
+	"\tTRUNCATED\x10\x02\x12\r\n" +
+	"\tTIMED_OUT\x10\x03\x12\r\n" +
+	"\tTOO_LARGE\x10\x04\x12\x0f\n" +
+	"\vCONN_CLOSED\x10\x05\"\xcb\x03\n" +
+	"\x0fForwardResponse\x12?\n" +
+	"\x06action\x18\x01 \x01(\x0e2'.oarlock.wire.v1.ForwardResponse.ActionR\x06action\x12\x16\n" +
+	"\x06status\x18\x02 \x01(\x05R\x06status\x125\n" +
+	"\x06header\x18\x03 \x03(\v2\x1d.oarlock.wire.v1.ForwardFieldR\x06header\x12!\n" +
+	"\flacks_preset\x18\x04 \x01(\bR\vlacksPreset\x127\n" +
+	"\atrailer\x18\x05 \x03(\v2\x1d.oarlock.wire.v1.ForwardFieldR\atrailer\x12\x18\n" +
+	"\atimeout\x18\x06 \x01(\x03R\atimeout\x12\x12\n" +
+	"\x04hint\x18\a \x01(\tR\x04hint\x12\x16\n" +
+	"\x06waited\x18\b \x01(\x03R\x06waited\"\x85\x01\n" +
+	"\x06Action\x12\b\n" +
+	"\x04NONE\x10\x00\x12\n" +
+	"\n" +
+	"\x06REFUSE\x10\x01\x12\t\n" +
+	"\x05FLUSH\x10\x02\x12\r\n" +
+	"\tSEND_BODY\x10\x03\x12\x16\n" +
+	"\x12LIFT_READ_DEADLINE\x10\x04\x12\x16\n" +
+	"\x12SET_WRITE_DEADLINE\x10\x05\x12\n" +
+	"\n" +
+	"\x06HIJACK\x10\x06\x12\x0f\n" +
+	"\vCLOSE_WRITE\x10\aB/Z-github.com/oarlock/oarlock/node/internal/wireb\x06proto3"
 
 var (
 	file_node_internal_wire_forward_proto_rawDescOnce sync.Once
@@ -837,36 +1386,52 @@ func file_node_internal_wire_forward_proto_rawDescGZIP() []byte {
 	return file_node_internal_wire_forward_proto_rawDescData
 }
 
-var file_node_internal_wire_forward_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_node_internal_wire_forward_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_node_internal_wire_forward_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_node_internal_wire_forward_proto_goTypes = []any{
-	(*ForwardKeyRequest)(nil),    // 0: oarlock.wire.v1.ForwardKeyRequest
-	(*ForwardKeyReply)(nil),      // 1: oarlock.wire.v1.ForwardKeyReply
-	(*ForwardStartRequest)(nil),  // 2: oarlock.wire.v1.ForwardStartRequest
-	(*ForwardStartReply)(nil),    // 3: oarlock.wire.v1.ForwardStartReply
-	(*ForwardOriginRequest)(nil), // 4: oarlock.wire.v1.ForwardOriginRequest
-	(*ForwardOrigin)(nil),        // 5: oarlock.wire.v1.ForwardOrigin
-	(*ForwardField)(nil),         // 6: oarlock.wire.v1.ForwardField
-	(*ForwardTLS)(nil),           // 7: oarlock.wire.v1.ForwardTLS
-	(*ForwardChain)(nil),         // 8: oarlock.wire.v1.ForwardChain
-	(*ForwardProbeRequest)(nil),  // 9: oarlock.wire.v1.ForwardProbeRequest
-	(*ForwardProbeReply)(nil),    // 10: oarlock.wire.v1.ForwardProbeReply
-	(*Header)(nil),               // 11: oarlock.wire.v1.Header
+	(ForwardEnd_Cause)(0),          // 0: oarlock.wire.v1.ForwardEnd.Cause
+	(ForwardResponse_Action)(0),    // 1: oarlock.wire.v1.ForwardResponse.Action
+	(*ForwardKeyRequest)(nil),      // 2: oarlock.wire.v1.ForwardKeyRequest
+	(*ForwardKeyReply)(nil),        // 3: oarlock.wire.v1.ForwardKeyReply
+	(*ForwardStartRequest)(nil),    // 4: oarlock.wire.v1.ForwardStartRequest
+	(*ForwardStartReply)(nil),      // 5: oarlock.wire.v1.ForwardStartReply
+	(*ForwardOriginRequest)(nil),   // 6: oarlock.wire.v1.ForwardOriginRequest
+	(*ForwardOrigin)(nil),          // 7: oarlock.wire.v1.ForwardOrigin
+	(*ForwardField)(nil),           // 8: oarlock.wire.v1.ForwardField
+	(*ForwardTLS)(nil),             // 9: oarlock.wire.v1.ForwardTLS
+	(*ForwardChain)(nil),           // 10: oarlock.wire.v1.ForwardChain
+	(*ForwardProbeRequest)(nil),    // 11: oarlock.wire.v1.ForwardProbeRequest
+	(*ForwardProbeReply)(nil),      // 12: oarlock.wire.v1.ForwardProbeReply
+	(*ForwardDeadlineRequest)(nil), // 13: oarlock.wire.v1.ForwardDeadlineRequest
+	(*ForwardDeadlineReply)(nil),   // 14: oarlock.wire.v1.ForwardDeadlineReply
+	(*ForwardRequest)(nil),         // 15: oarlock.wire.v1.ForwardRequest
+	(*ForwardEnd)(nil),             // 16: oarlock.wire.v1.ForwardEnd
+	(*ForwardResponse)(nil),        // 17: oarlock.wire.v1.ForwardResponse
+	(*Header)(nil),                 // 18: oarlock.wire.v1.Header
 }
 var file_node_internal_wire_forward_proto_depIdxs = []int32{
-	11, // 0: oarlock.wire.v1.ForwardKeyRequest.header:type_name -> oarlock.wire.v1.Header
-	11, // 1: oarlock.wire.v1.ForwardStartRequest.header:type_name -> oarlock.wire.v1.Header
-	11, // 2: oarlock.wire.v1.ForwardOriginRequest.header:type_name -> oarlock.wire.v1.Header
-	7,  // 3: oarlock.wire.v1.ForwardOrigin.tls:type_name -> oarlock.wire.v1.ForwardTLS
-	6,  // 4: oarlock.wire.v1.ForwardOrigin.request_header:type_name -> oarlock.wire.v1.ForwardField
-	6,  // 5: oarlock.wire.v1.ForwardOrigin.response_header:type_name -> oarlock.wire.v1.ForwardField
-	8,  // 6: oarlock.wire.v1.ForwardTLS.peer:type_name -> oarlock.wire.v1.ForwardChain
-	8,  // 7: oarlock.wire.v1.ForwardTLS.verified:type_name -> oarlock.wire.v1.ForwardChain
-	11, // 8: oarlock.wire.v1.ForwardProbeRequest.header:type_name -> oarlock.wire.v1.Header
-	9,  // [9:9] is the sub-list for method output_type
-	9,  // [9:9] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	18, // 0: oarlock.wire.v1.ForwardKeyRequest.header:type_name -> oarlock.wire.v1.Header
+	18, // 1: oarlock.wire.v1.ForwardStartRequest.header:type_name -> oarlock.wire.v1.Header
+	18, // 2: oarlock.wire.v1.ForwardOriginRequest.header:type_name -> oarlock.wire.v1.Header
+	9,  // 3: oarlock.wire.v1.ForwardOrigin.tls:type_name -> oarlock.wire.v1.ForwardTLS
+	8,  // 4: oarlock.wire.v1.ForwardOrigin.request_header:type_name -> oarlock.wire.v1.ForwardField
+	8,  // 5: oarlock.wire.v1.ForwardOrigin.response_header:type_name -> oarlock.wire.v1.ForwardField
+	10, // 6: oarlock.wire.v1.ForwardTLS.peer:type_name -> oarlock.wire.v1.ForwardChain
+	10, // 7: oarlock.wire.v1.ForwardTLS.verified:type_name -> oarlock.wire.v1.ForwardChain
+	18, // 8: oarlock.wire.v1.ForwardProbeRequest.header:type_name -> oarlock.wire.v1.Header
+	18, // 9: oarlock.wire.v1.ForwardDeadlineRequest.header:type_name -> oarlock.wire.v1.Header
+	7,  // 10: oarlock.wire.v1.ForwardRequest.origin:type_name -> oarlock.wire.v1.ForwardOrigin
+	8,  // 11: oarlock.wire.v1.ForwardRequest.trailer:type_name -> oarlock.wire.v1.ForwardField
+	0,  // 12: oarlock.wire.v1.ForwardEnd.cause:type_name -> oarlock.wire.v1.ForwardEnd.Cause
+	8,  // 13: oarlock.wire.v1.ForwardEnd.trailer:type_name -> oarlock.wire.v1.ForwardField
+	1,  // 14: oarlock.wire.v1.ForwardResponse.action:type_name -> oarlock.wire.v1.ForwardResponse.Action
+	8,  // 15: oarlock.wire.v1.ForwardResponse.header:type_name -> oarlock.wire.v1.ForwardField
+	8,  // 16: oarlock.wire.v1.ForwardResponse.trailer:type_name -> oarlock.wire.v1.ForwardField
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_node_internal_wire_forward_proto_init() }
@@ -880,13 +1445,14 @@ func file_node_internal_wire_forward_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_internal_wire_forward_proto_rawDesc), len(file_node_internal_wire_forward_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   11,
+			NumEnums:      2,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_node_internal_wire_forward_proto_goTypes,
 		DependencyIndexes: file_node_internal_wire_forward_proto_depIdxs,
+		EnumInfos:         file_node_internal_wire_forward_proto_enumTypes,
 		MessageInfos:      file_node_internal_wire_forward_proto_msgTypes,
 	}.Build()
 	File_node_internal_wire_forward_proto = out.File

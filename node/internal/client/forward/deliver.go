@@ -9,133 +9,187 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/client/forward/hop"
+	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
+	"github.com/oarlock/oarlock/node/internal/client/forward/legacy"
+	"github.com/oarlock/oarlock/node/internal/client/forward/shared"
 	"github.com/oarlock/oarlock/node/internal/client/retry"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 )
 
-// Limits on the requests that wait for one destination, and for all. docs/limits.md lists them.
-const (
-	maxWaitingEach = 4096
-	maxWaiting     = 16384
-)
+// maxWaiting limits the requests that wait for all destinations. docs/limits.md lists it.
+const maxWaiting = 16384
 
-// A destination stands for keys that have the same owner. Their requests share a probe.
+// A destination stands for keys that have the same holder. Their requests share a probe.
 type destination struct {
-	handler string // the handler's ID if it has its own Route
-	group   uint64 // Route.Group
+	handler *Handler // set if the handler has its own Route
+	group   int      // Route.Group
 }
 
-// A search is one request's way to the owner. It proceeds in rounds, and waits for its turn between
+// A search is one request's way to the holder. It proceeds in rounds, and waits for its turn between
 // them. A round ends when the next node to try has already been tried in that round.
 type search struct {
-	cluster string
-	route   *keyRoute
-	place   retry.Request[destination]
-	timeout time.Duration // of an attempt
-	pause   time.Duration
-	round   int
-	tries   int
-	visits  map[string]visit // by node
+	*Handler
+	w      http.ResponseWriter
+	r      *http.Request
+	upload shared.Upload
+	route  *hop.Route
+
+	deadline time.Time // limits the search, and not the handler
+	place    retry.Request[destination]
+	timeout  time.Duration // of an attempt
+	pause    time.Duration
+	round    int
+	tries    int
+	visits   map[string]*visit // by node
 }
 
 // A visit is what a search has learned about one node.
 type visit struct {
 	round      int // of the last attempt
 	err        error
-	correction correction
+	correction legacy.Correction
 	timedOut   bool
 }
 
-// deliver runs a client's request here or on another node. It looks for the owner until ctx ends.
-func (f *Handler) deliver(ctx context.Context, w http.ResponseWriter, r *http.Request, cl Cluster, route *keyRoute) {
-	hasInternalHeader := r.Header[shardHeader] != nil || r.Header[originHeader] != nil || r.Header[ticketHeader] != nil || r.Header[forwardedHeader] != nil
-	if hasInternalHeader {
-		r = withoutInternalHeaders(r)
-	}
-	to := destination{group: uint64(route.Group(route.key))}
+// deliver runs a client's request here or on another node.
+func (f *Handler) deliver(w http.ResponseWriter, r *http.Request, route *hop.Route, began time.Time) {
+	to := destination{group: route.Group(route.Key)}
 	if f.cfg.AnyNode {
-		to.handler = f.id
+		to.handler = f
 	}
-	s := &search{cluster: cl.ID, route: route, place: f.retries.Begin(to), timeout: f.rt.AttemptTimeout(), round: 1}
+	s := &search{
+		Handler: f, w: w, r: r, route: route, round: 1,
+		deadline: began.Add(f.rt.Timing().Request), place: f.retries.Begin(to), timeout: f.rt.AttemptTimeout(),
+	}
 	defer s.place.End()
+	if result, local := s.run(); !local {
+		s.conclude(result, began)
+	}
+}
+
+// run makes attempts until the request has run or cannot run.
+func (s *search) run() (_ hop.Result, local bool) {
+	route := s.route
 	for node := ""; ; {
 		moved := route.Changed()
-		if o, _ := route.Enter(route.key); o != nil {
-			s.place.Accepted()
-			f.serve(w, r, o)
-			return
+		if s.tryHere() {
+			return hop.Result{}, true
 		}
 		if s.tries == 0 {
-			node, s.visits = route.Likely(route.key), map[string]visit{}
+			node = route.Likely(route.Key)
 		}
-		result := f.forward(ctx, w, r, s, node)
-		if result.answered {
-			if result.err == nil {
-				route.Served(route.key, node)
-			}
-			return
+		result := s.try(node)
+		if result.Outcome != hop.NotRun {
+			return result, false
 		}
-		err := result.err
-		if !errors.Is(err, base.ErrOverloaded) && !errors.Is(err, errPortClosed) {
-			s.record(ctx, node, result)
-			node, err = s.next(ctx, result.hint, moved)
+		err := result.Err
+		if !errors.Is(err, base.ErrOverloaded) && !errors.Is(err, legacy.ErrPortClosed) {
+			s.record(node, result)
+			node, err = s.next(result.Hint, moved)
 		}
 		if err != nil {
-			f.logFailure(s, err)
-			respondUnavailable(w)
-			return
+			s.logFailure(err)
+			return hop.Result{Outcome: hop.Unavailable}, false
 		}
 	}
 }
 
-// record notes an attempt that did not run the request.
-func (s *search) record(ctx context.Context, node string, result forwardResult) {
-	v := s.visits[node]
-	v.round, v.correction = s.round, result.correction
-	// Keep the node's earlier error if ctx has ended, because the new error may only reflect that.
-	if ctx.Err() == nil || v.err == nil {
-		v.err = result.err
+func (s *search) tryHere() (ran bool) {
+	o, _ := s.route.Enter(s.route.Key)
+	if o == nil {
+		return false
 	}
-	if result.timedOut {
+	s.place.Accepted()
+	began := time.Now()
+	if s.serve(s.w, s.upload.Restore(s.r), o) {
+		return true
+	}
+	s.deadline = s.deadline.Add(time.Since(began))
+	return false
+}
+
+// try makes one attempt with another node.
+func (s *search) try(node string) hop.Result {
+	m, ok := s.peers.Gossip.Member(node)
+	// Another service may have taken over the address of a node that is gone.
+	if !ok || !peer.Up(m) || node == s.rt.ID.Node {
+		return hop.Result{}
+	}
+	a := &hop.Attempt{
+		Request: s.Requests.BeginRelay(s.w, s.upload.Restore(s.r)), Cluster: s.cluster.Load().ID, Route: s.route, Member: m,
+		Repeated: s.tries > 0, Accepted: s.place.Accepted, Reserves404: s.cfg.Await != nil,
+	}
+	defer a.Request.Finish()
+	s.watcher.add(a)
+	defer s.watcher.remove(a)
+	result := s.send(a)
+	switch cause := context.Cause(a.Request.HTTP.Context()); {
+	case result.Outcome == hop.Answered && cause == nil:
+		s.route.Served(s.route.Key, node)
+	case result.Outcome != hop.NotRun && errors.Is(cause, inflight.ErrStopping):
+		return hop.Result{Outcome: hop.Answered} // The stream ends cleanly, and its client reconnects.
+	case result.Outcome == hop.Unknown && s.r.Context().Err() == nil && !isTooLarge(result.Err):
+		s.rt.DirectLog.Warn("forwarded request got no answer", "peer", cmp.Or(m.Name, node), "err", errors.Join(cause, result.Err))
+	}
+	return result
+}
+
+// send chooses the protocol.
+func (s *search) send(a *hop.Attempt) hop.Result {
+	if a.Member.Tags[s.endpoint.Tag()] == "" && s.rt.Ctx.Err() == nil {
+		if result := s.client.Forward(a, &s.upload); !errors.Is(result.Err, shared.ErrUnsupported) {
+			return result
+		}
+	}
+	ctx, cancel := context.WithDeadline(s.r.Context(), s.deadline)
+	defer cancel()
+	return s.endpoint.Forward(ctx, a, s.timeout, &s.visit(a.Member.ID).correction)
+}
+
+func (s *search) visit(node string) *visit {
+	if s.visits == nil {
+		s.visits = map[string]*visit{}
+	}
+	if s.visits[node] == nil {
+		s.visits[node] = &visit{}
+	}
+	return s.visits[node]
+}
+
+// record notes an attempt that did not run the request.
+func (s *search) record(node string, result hop.Result) {
+	s.deadline = s.deadline.Add(result.Waited)
+	v := s.visit(node)
+	v.round = s.round
+	// Keep the node's earlier error if the search is over, because the new error may only reflect that.
+	if over := s.r.Context().Err() != nil || time.Until(s.deadline) <= 0; !over || v.err == nil {
+		v.err = result.Err
+	}
+	if result.TimedOut {
 		if v.timedOut { // The middleware on that node may be slow.
 			s.timeout *= 2
 		}
 		v.timedOut = true
 	}
-	s.visits[node] = v
 	s.tries++
 }
 
 // next returns the node for the next attempt. Before a new round, it waits for the request's turn.
-func (s *search) next(ctx context.Context, hint string, moved <-chan struct{}) (string, error) {
-	candidates := s.route.Candidates(s.route.key)
+func (s *search) next(hint string, moved <-chan struct{}) (string, error) {
+	ctx, cancel := context.WithDeadline(s.r.Context(), s.deadline)
+	defer cancel()
+	candidates := s.route.Candidates(s.route.Key)
 	node := cmp.Or(hint, candidates[s.tries%len(candidates)])
-	if s.visits[node].round < s.round {
+	if s.visit(node).round < s.round {
 		return node, context.Cause(ctx)
 	}
 	s.round++
 	s.pause = syncx.Backoff(s.pause, base.FirstPause, base.MaxPause)
 	err := s.place.Wait(ctx, s.pause, moved)
 	// If the route has changed during the wait, it is more recent than the hint.
-	if likely := s.route.Likely(s.route.key); likely != candidates[0] {
+	if likely := s.route.Likely(s.route.Key); likely != candidates[0] {
 		node = likely
 	}
 	return node, err
-}
-
-func (f *Handler) logFailure(s *search, cause error) {
-	if errors.Is(cause, base.ErrOverloaded) {
-		f.rt.Log.Warn("refusing requests because too many wait to be forwarded", "err", cause)
-		return
-	}
-	if errors.Is(cause, errPortClosed) {
-		f.rt.DirectLog.Warn("cannot forward a request", "err", cause)
-		return
-	}
-	f.rt.DirectLog.Debug("request found no owner", "shard", s.route.shard, "err", cause)
-	for node, v := range s.visits {
-		if v.err != nil {
-			f.rt.DirectLog.Warn("cannot forward a request: check that the peer serves HTTP on Node.ForwardListener or at the address in its tag",
-				"peer", cmp.Or(f.peers.Name(node), node), "tag", f.cfg.Tag, "shard", s.route.shard, "err", v.err)
-		}
-	}
 }

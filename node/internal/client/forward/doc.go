@@ -1,30 +1,18 @@
-// Package forward runs an HTTP request on the node that owns its key: the owner of the key's shard,
-// or the node that a Route leads to.
+// Package forward runs an HTTP request on the node that holds its key: the owner of the key's shard, or
+// the node that a router.Route leads to.
 //
-// A request goes to the address in the receiver's tag. Without a tag it goes to the receiver's cluster
-// port, which passes the connection to the same HTTP server. Everything else is the same on both paths.
+// A node has one Service, and a Handler for each call of Forward. For a client's request, the Handler
+// makes a search. The search runs the request here if the route admits it, and otherwise tries the likely
+// holders. Requests that find no holder wait in a retry.Queue. An attempt is repeated only if the request
+// has certainly not run, so the user's handler runs at most once. It runs under an admission, so a
+// handover waits for it. While an attempt lasts, the watcher checks that the other node is still there.
 //
-// The handler runs at most once per request. The forwarding node holds the body back until the
-// receiver, having checked that it owns the shard, asks for it. Until then the request can be
-// withdrawn and sent elsewhere. The receiver runs the handler once the body begins, or once the
-// forwarding node says by RPC that it will not withdraw the request. After that, the request is
-// repeated only if the receiver refuses it. The handler runs as a callback of the ownership, so a
-// handover waits for it.
+// The packages below this one do the rest:
 //
-// The handler sees the request as it reached the forwarding node. Whatever the extra hop changes,
-// such as the client's address, travels in a header. That header is signed with a key that the
-// receiving process hands out only on its RPC port, and is accepted once. Nodes of release 0.1.0
-// neither send nor read the header.
-//
-// That header is of no use if it is too large for the receiver's server, or if a transport or proxy
-// changes the URI that it is signed for. A request therefore also carries a short signed ticket. With
-// the ticket, the receiver fetches the same data by RPC, which succeeds only while the attempt waits
-// for its response. Nodes of release 0.2.0 get no ticket, and closed nodes send none. A rejected
-// request is then signed again for the URI that the transport has sent.
-//
-// A refusal closes its connection, because the body was withheld. For a while after a refusal, the
-// forwarding node therefore asks by RPC before each attempt. The answer only saves attempts, and
-// never admits a request. If the peer cannot be asked, the keys that it has refused share a backoff.
-// Requests that find no owner wait in a retry.Queue, and a peerLimiter bounds the attempts that a peer has
-// not accepted.
+//	shared    sends an attempt over the peer's shared connection
+//	mux       divides that connection into streams with flow control
+//	legacy    sends an attempt over an HTTP connection of its own
+//	port      carries the connections of both over the cluster port
+//	hop       has the types that both use
+//	inflight  ends the requests that a stop or a loss has canceled
 package forward

@@ -1,44 +1,36 @@
 package forward
 
 import (
-	"cmp"
 	"context"
-	"crypto/rand"
-	"log"
-	"net"
 	"net/http"
-	"strconv"
 	"sync"
-
-	"github.com/cespare/xxhash/v2"
+	"sync/atomic"
+	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/client/forward/hop"
+	"github.com/oarlock/oarlock/node/internal/client/forward/legacy"
+	"github.com/oarlock/oarlock/node/internal/client/forward/shared"
 	"github.com/oarlock/oarlock/node/internal/client/router"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
-	"github.com/oarlock/oarlock/transport"
 )
-
-// defaultTag is the name of the tag that holds a node's HTTP address.
-const defaultTag = "http"
 
 // Config describes one handler of Forward.
 type Config struct {
 	// Key returns the key that selects a request's shard.
 	Key func(*http.Request) string
-	// Handler serves a request on the shard's owner.
+	// Handler serves a request on the key's holder.
 	Handler http.Handler
-	// Tag and Transport are those of node.ForwardOptions, and may be zero.
+	// Tag, Transport and Secured are those of legacy.Config.
 	Tag       string
 	Transport http.RoundTripper
+	Secured   bool
 
-	// Secured says that the node has a secret or certificates, so forwarding in clear gets a warning.
-	Secured bool
-
-	// Route leads to a key's owner. Unless AnyNode is set, that is the owner of the key's shard.
+	// Route leads to a key's holder. Unless AnyNode is set, that is the owner of the key's shard.
 	Route   router.Route
 	AnyNode bool
-	// Await, if set, waits until an admitted request can be answered here. It returns false if the key
-	// moves first, and the request then follows the key.
+	// Await is set for tasks. It waits until an admitted request can be answered here. It returns false
+	// if the key moves first, and the request then follows the key.
 	Await func(context.Context) (stays bool)
 
 	// Cluster waits until the node belongs to a cluster.
@@ -47,125 +39,144 @@ type Config struct {
 	Enclose func(ctx context.Context, draining <-chan struct{}) context.Context
 }
 
-// Cluster is what forwarding needs to know about the node's cluster.
+// Cluster is what forwarding needs to know about the node's cluster. It never changes.
 type Cluster struct {
 	ID     string
 	Shards int // without the system shard
 }
 
-// Handler runs each request on the owner of its shard. After the node has closed, it still reaches
+// Handler runs each request on the holder of its key. After the node has closed, it still reaches
 // nodes that have the tag, with what the node last knew and what other nodes answer.
 type Handler struct {
 	*Service
-	cfg           Config
-	portTransport http.RoundTripper // for nodes without the tag
-	proxyLog      *log.Logger
-	id            string // names the handler in probes
-
-	limitersMu sync.Mutex              // guards limiters
-	limiters   map[string]*peerLimiter // by node
+	cfg      Config
+	endpoint *legacy.Endpoint
+	cluster  atomic.Pointer[Cluster] // nil until a request has seen the node in a cluster
+	warning  sync.Once               // of middleware that runs twice
 }
 
 // NewHandler returns a handler. It warns if this node's tag is invalid.
 func (s *Service) NewHandler(c Config) *Handler {
-	rt, peers := s.rt, s.peers
-	c.Tag = cmp.Or(c.Tag, defaultTag)
-	if c.Transport == nil {
-		dialer := &net.Dialer{Timeout: rt.AttemptTimeout(), KeepAliveConfig: transport.KeepAlive()}
-		t := newTransport(rt, dialer.DialContext)
-		context.AfterFunc(rt.Ctx, t.CloseIdleConnections) // Runs once, when the node stops.
-		c.Transport = t
-	}
-	tag := peers.Gossip.Self().Tags[c.Tag]
-	if _, err := httpAddress(tag, peers.Addr()); err != nil && tag != "" {
-		rt.DirectLog.Warn("other nodes cannot forward requests to this node: check Config.Tags", "err", err)
-	}
-	if !c.AnyNode {
-		s.keys.startPrefetch()
-	} else {
-		s.anyNodeServes.Store(true)
-	}
-	f := &Handler{Service: s, cfg: c, proxyLog: rt.DirectLog.StandardLogger(nil), id: rand.Text(), limiters: map[string]*peerLimiter{}}
-	f.portTransport = newTransport(rt, s.port.dial) // Its connections close with the node.
-	s.register(f)
+	f := &Handler{Service: s, cfg: c}
+	f.endpoint = s.Legacy.NewEndpoint(legacy.Config{
+		Tag: c.Tag, Transport: c.Transport, Secured: c.Secured, AnyNode: c.AnyNode,
+		RouteOf: func(ctx context.Context, key string) (*hop.Route, error) {
+			if err := f.awaitCluster(ctx); err != nil {
+				return nil, err
+			}
+			return f.routeOf(key), nil
+		},
+	})
 	return f
 }
 
-// ServeHTTP runs the request here if this node owns its shard, and otherwise forwards it.
+// ServeHTTP runs the request here if this node holds its key, and otherwise forwards or refuses it.
 func (f *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	// The timeout limits the search for the owner, not the handler.
-	ctx, cancel := context.WithTimeout(r.Context(), f.rt.Timing().Request)
-	defer cancel()
-	if !f.joining.Take(1, maxWaiting) {
-		respondUnavailable(w)
+	began := time.Now()
+	if err := f.awaitCluster(r.Context()); err != nil {
+		f.observe(hop.Unavailable, began)
+		hop.RespondUnavailable(w)
 		return
 	}
-	cl, err := f.cfg.Cluster(ctx)
-	f.joining.Return(1)
-	if err != nil {
-		respondUnavailable(w)
+	f.warnOfEarlyMiddleware(r)
+	if a := shared.Take(w, r); a != nil {
+		f.acceptShared(w, r, a)
 		return
 	}
-	switch r.Header.Get(forwardedHeader) {
-	case "":
-		if route := f.route(w, r, cl); route != nil {
-			f.deliver(ctx, w, r, cl, route)
-		}
-	case cl.ID:
-		f.accept(w, r, cl)
-	default: // The request is meant for a node of another cluster that used to have this address.
-		respondNotOwner(w, "")
+	if legacy.ClusterOf(r) != "" {
+		f.acceptLegacy(w, r)
+		return
+	}
+	if route := f.route(w, r, ""); route != nil {
+		f.deliver(w, legacy.WithoutInternalHeaders(r), route, began)
 	}
 }
 
-// route returns the way to the owner of the request's key. If the request cannot be forwarded, it
-// responds and returns nil.
-func (f *Handler) route(w http.ResponseWriter, r *http.Request, cl Cluster) *keyRoute {
-	route := f.routeOf(f.cfg.Key(r), cl)
-	if len(r.PostForm) > 0 || r.MultipartForm != nil {
-		f.rt.DirectLog.Error("a request's body was read before Forward, by the key function or by middleware, so the request cannot be forwarded", "path", r.URL.Path)
-		http.Error(w, "the request's body was read before it could be forwarded", http.StatusInternalServerError)
+func (f *Handler) awaitCluster(ctx context.Context) error {
+	if f.cluster.Load() != nil {
 		return nil
 	}
-	return route
-}
-
-// keyRoute is the route of one key.
-type keyRoute struct {
-	router.Route
-	key     string
-	shard   int
-	anyNode bool
-}
-
-func (f *Handler) routeOf(key string, cl Cluster) *keyRoute {
-	return &keyRoute{f.cfg.Route, key, topology.ShardOf(key, cl.Shards), f.cfg.AnyNode}
-}
-
-// name is the same for a key on every node and in every release. The receiver compares it with its own.
-func (r *keyRoute) name() string {
-	if r.anyNode { // Two nodes may group keys differently for a while.
-		return "key-" + strconv.FormatUint(xxhash.Sum64String(r.key), 16)
+	if !f.joining.Take(1, maxWaiting) {
+		return base.ErrOverloaded
 	}
-	return strconv.Itoa(r.shard)
-}
-
-// serve runs the handler under o. A handover waits for the handler, so its context is cancelled
-// only when the ownership ends, not when the handover begins.
-func (f *Handler) serve(w http.ResponseWriter, r *http.Request, o router.Admission) {
-	if !f.serveIfStaying(w, r, o) {
-		f.ServeHTTP(w, r) // The body is unread, so the request can follow its key.
+	defer f.joining.Return(1)
+	ctx, cancel := context.WithTimeout(ctx, f.rt.Timing().Request)
+	defer cancel()
+	cl, err := f.cfg.Cluster(ctx)
+	if err == nil {
+		f.cluster.Store(&cl)
 	}
+	return err
 }
 
-func (f *Handler) serveIfStaying(w http.ResponseWriter, r *http.Request, o router.Admission) bool {
+func (f *Handler) acceptShared(w http.ResponseWriter, r *http.Request, a *shared.Arrival) {
+	route := f.route(w, r, a.Route())
+	if route == nil {
+		return
+	}
+	var waited time.Duration
+	if o, _ := route.Enter(route.Key); o != nil {
+		a.Admit()
+		began := time.Now()
+		if f.serve(w, r, o) {
+			return
+		}
+		waited = time.Since(began)
+	}
+	a.Refuse(route.Likely(route.Key), waited)
+	hop.RespondUnavailable(w) // Only middleware sees this, such as an access log.
+}
+
+func (f *Handler) acceptLegacy(w http.ResponseWriter, sent *http.Request) {
+	a := f.endpoint.Accept(w, sent, f.cluster.Load().ID)
+	if a == nil {
+		return
+	}
+	route := f.route(w, a.Request, a.Route)
+	if route == nil {
+		return
+	}
+	a.Run(w, route, func(w http.ResponseWriter, o router.Admission) {
+		if !f.serve(w, a.Request, o) { // The forwarding node has sent the body, so this node goes on.
+			f.deliver(w, a.Request, route, time.Now())
+		}
+	})
+}
+
+// route returns the way to the holder of the request's key, which must have the given name unless that
+// is empty. If the request cannot be forwarded, route responds and returns nil.
+func (f *Handler) route(w http.ResponseWriter, r *http.Request, name string) *hop.Route {
+	switch route := f.routeOf(f.cfg.Key(r)); {
+	case len(r.PostForm) > 0 || r.MultipartForm != nil:
+		f.rt.DirectLog.Error("a request's body was read before Forward, by the key function or by middleware, so the request cannot be forwarded: add such middleware with App.Use or node.AfterForward", "path", r.URL.Path)
+		http.Error(w, "the request's body was read before it could be forwarded", http.StatusInternalServerError)
+	case name != "" && name != route.Name():
+		f.rt.Log.Error("a forwarded request has a different key here than on the forwarding node: the key must be the same on every node", "path", r.URL.Path)
+		// Otherwise the server would wait for the body, which the forwarding node withholds.
+		w.Header().Set("Connection", "close")
+		http.Error(w, "the request's key changed when it was forwarded", http.StatusInternalServerError)
+	default:
+		return route
+	}
+	return nil
+}
+
+func (f *Handler) routeOf(key string) *hop.Route {
+	return &hop.Route{Route: f.cfg.Route, Key: key, Shard: topology.ShardOf(key, f.cluster.Load().Shards), AnyNode: f.cfg.AnyNode}
+}
+
+// serve runs the deferred middleware and the handler under o, and leaves o. It returns false if the key
+// has moved before anything ran. A handover waits for the handler, so its context is canceled only when
+// the hold ends, not when the handover begins.
+func (f *Handler) serve(w http.ResponseWriter, r *http.Request, o router.Admission) (ran bool) {
 	defer o.Leave()
-	q := f.requests.Begin(o.Attach(f.cfg.Enclose(r.Context(), o.Done())), w, r)
+	ctx, handler := resume(o.Attach(f.cfg.Enclose(r.Context(), o.Done())), f.cfg.Handler)
+	q := f.Requests.Begin(ctx, w, r)
 	defer q.Finish()
 	q.AbortWith(o.Lost(), base.ErrLost)
 	if f.cfg.Await != nil && !f.cfg.Await(q.HTTP.Context()) {
 		return false
 	}
-	f.cfg.Handler.ServeHTTP(q.Writer, q.HTTP)
+	handler.ServeHTTP(q.Writer, q.HTTP)
 	return true
 }

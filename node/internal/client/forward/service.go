@@ -2,103 +2,113 @@ package forward
 
 import (
 	"context"
+	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
-	"weak"
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/client/forward/hop"
 	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
+	"github.com/oarlock/oarlock/node/internal/client/forward/legacy"
+	"github.com/oarlock/oarlock/node/internal/client/forward/port"
+	"github.com/oarlock/oarlock/node/internal/client/forward/shared"
 	"github.com/oarlock/oarlock/node/internal/client/retry"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
-	"github.com/oarlock/oarlock/node/internal/wire"
+	"github.com/oarlock/oarlock/transport"
 )
 
-// Service holds what all handlers of a node share, and answers their peers' RPCs. It is safe for
-// concurrent use.
+// Service holds what all handlers of a node share. It is safe for concurrent use.
 type Service struct {
-	rt       *base.Runtime
-	peers    *peer.Client
-	keys     *keyring // behind a pointer, so that fmt does not reach the keys from a Node
-	verifier *verifier
-	port     *port
-	requests *inflight.Tracker
-	origins  sync.Map // from each attempt that has sent a ticket to its *wire.ForwardOrigin
-	// anyNodeServes is set once a handler has AnyNode, so that it may lead to a node without replicas.
-	anyNodeServes atomic.Bool
-	joining       base.Quota // requests that wait for the node to join a cluster
-	warnedOfClear atomic.Bool
-	retries       retry.Queue[destination]
+	// Port has the node's listener. The node must run its AcceptLoop.
+	Port *port.Port
+	// Legacy answers the RPCs of its protocol.
+	Legacy *legacy.Service
+	// Requests tracks the requests in progress.
+	Requests *inflight.Tracker
 
-	mu       sync.Mutex                       // guards the fields below
-	handlers map[string]weak.Pointer[Handler] // by ID
-	waiting  map[string]chan struct{}         // requests that wait for their body, by attempt
+	rt        *base.Runtime
+	peers     *peer.Client
+	client    *shared.Client
+	server    *shared.Server
+	watcher   watcher
+	joining   base.Quota // requests that wait for the node to join a cluster
+	retries   retry.Queue[destination]
+	observers sync.Map // has each *Observer as a key
 }
 
-// NewService returns the service of a node. It does nothing until the node has a handler.
-func NewService(rt *base.Runtime, peers *peer.Client) *Service {
-	return &Service{
+// An Observer is told of each request that has ended without running on this node, which received it
+// from the client. It must not block.
+type Observer func(outcome hop.Outcome, took time.Duration)
+
+// NewService returns the service of a node. It does nothing until the node has a handler. findOwner
+// updates what the node knows about the owner of a shard.
+func NewService(rt *base.Runtime, peers *peer.Client, t transport.Transport, findOwner func(ctx context.Context, shard int)) *Service {
+	s := &Service{
 		rt: rt, peers: peers,
-		requests: inflight.NewTracker(rt.Config.DrainTimeout),
-		keys:     &keyring{rt: rt, peers: peers, keys: map[string]peerKey{}},
-		verifier: newVerifier(rt.MaxAttemptTimeout()),
-		retries:  retry.Queue[destination]{MaxEach: maxWaitingEach, MaxTotal: maxWaiting},
-		handlers: map[string]weak.Pointer[Handler]{},
-		waiting:  map[string]chan struct{}{},
+		Requests: inflight.NewTracker(rt.Config.DrainTimeout),
+		server:   shared.NewServer(rt, peers.Cluster),
+		watcher:  watcher{rt: rt, peers: peers, findOwner: findOwner, attempts: map[string]map[*hop.Attempt]time.Time{}},
+		retries:  retry.Queue[destination]{MaxEach: hop.MaxWaiting, MaxTotal: maxWaiting},
 	}
+	s.Port = port.New(rt, t, s.server.Serve)
+	s.Legacy = legacy.NewService(rt, peers, s.Port)
+	s.client = shared.NewClient(rt, s.Port)
+	return s
 }
 
-// PrepareToClose fetches the keys that the handlers with AnyNode need once the node has closed.
-// Keeping them fresh all the time would connect every node to every other.
-func (s *Service) PrepareToClose(ctx context.Context) {
-	if s.anyNodeServes.Load() {
-		s.keys.refresh(ctx, true)
+// ConfigureServer wraps the handler of a server that does not serve yet.
+func (s *Service) ConfigureServer(server *http.Server) {
+	next := server.Handler
+	if next == nil {
+		next = http.DefaultServeMux
 	}
-}
-
-// HandleKey returns the key with which peers sign requests for this process.
-func (s *Service) HandleKey() *wire.ForwardKeyReply {
-	return &wire.ForwardKeyReply{Node: s.rt.ID.Node, Nonce: s.peers.Nonce(), Key: s.verifier.key, Age: int64(s.peers.Age()), TakesTickets: true}
-}
-
-// HandleStart lets a request that waits for its body run.
-func (s *Service) HandleStart(q *wire.ForwardStartRequest) *wire.ForwardStartReply {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	start, ok := s.waiting[string(q.GetAttempt())]
-	if ok {
-		close(start)
-		delete(s.waiting, string(q.GetAttempt()))
-	}
-	return &wire.ForwardStartReply{Started: ok}
-}
-
-// expectStart returns a channel that HandleStart closes. The caller must call forget.
-func (s *Service) expectStart(attempt []byte) (start <-chan struct{}, forget func()) {
-	c := make(chan struct{})
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.waiting[string(attempt)] = c
-	return c, func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.waiting, string(attempt))
-	}
-}
-
-// sendStart tells node to run an attempt without waiting for its body. It retries until ctx ends.
-// The attempt must no longer be withdrawable.
-func (s *Service) sendStart(ctx context.Context, node string, attempt []byte) {
-	for pause := time.Duration(0); s.rt.Ctx.Err() == nil; {
-		call, cancel := context.WithTimeout(ctx, s.rt.AttemptTimeout())
-		var reply wire.ForwardStartReply
-		err := s.peers.Call(call, node, wire.MethodForwardStart, &wire.ForwardStartRequest{Header: s.peers.Header(), Attempt: attempt}, &reply)
-		cancel()
-		pause = syncx.Backoff(pause, silenceDelay, s.rt.AttemptTimeout())
-		started := err == nil && reply.GetStarted()
-		if started || !syncx.Sleep(ctx, pause) {
+	server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if shared.Intercept(w, r) {
 			return
 		}
+		r = s.Legacy.RestoreConnection(w, r)
+		if r == nil {
+			return
+		}
+		q := s.Requests.Begin(r.Context(), w, r)
+		defer q.Finish()
+		next.ServeHTTP(q.Writer, q.HTTP)
+	})
+	if server.Protocols != nil && !server.Protocols.HTTP1() {
+		s.rt.DirectLog.Warn("other nodes cannot forward requests to Node.ForwardListener: add HTTP1 to the server's Protocols")
 	}
+	s.server.Enable()
+}
+
+// Observe adds an observer until remove is called.
+func (s *Service) Observe(o Observer) (remove func()) {
+	s.observers.Store(&o, nil)
+	return func() { s.observers.Delete(&o) }
+}
+
+// StopServing tells peers to send no more requests, and ends the streams that would break with the
+// cluster port. The node must have handed over all of its keys.
+//
+// The returned function waits until the peers have their responses, and the streams have ended.
+func (s *Service) StopServing() (drain func(context.Context)) {
+	if s.Port.HasListened() {
+		s.Requests.Stop()
+	}
+	drained, deadline := s.server.Drain(), time.Now().Add(s.rt.AttemptTimeout()+inflight.Grace)
+	return func(ctx context.Context) {
+		syncx.SleepOrWake(ctx, drained, time.Until(deadline))
+		patience := s.rt.Config.DrainTimeout
+		if end, ok := ctx.Deadline(); ok { // A client must not make the shutdown fail.
+			patience = min(patience, time.Until(end)/2)
+		}
+		ctx, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+		s.Requests.Wait(ctx)
+	}
+}
+
+// IsForwarded reports whether a request claims to come from another node. A client can make that claim.
+func IsForwarded(r *http.Request) bool {
+	return shared.Arrived(r.Context()) || legacy.ClusterOf(r) != ""
 }

@@ -15,6 +15,7 @@ type conn struct {
 	net.Conn
 	request *Request
 	leaving atomic.Bool // a close frame is due at the next boundary
+	closed  atomic.Bool
 
 	writing  syncx.Mutex   // held during the writes to a WebSocket; guards the fields below
 	frames   *frameScanner // nil unless the client has asked for a WebSocket; never replaced
@@ -22,7 +23,7 @@ type conn struct {
 }
 
 func (c *conn) Write(p []byte) (n int, err error) {
-	if c.frames == nil {
+	if c.frames == nil || c.closed.Load() {
 		return c.Conn.Write(p)
 	}
 	c.lock()
@@ -47,7 +48,7 @@ func (c *conn) Write(p []byte) (n int, err error) {
 
 // Close first sends a close frame if the handler of an aborted WebSocket has sent none.
 func (c *conn) Close() error {
-	if c.frames != nil && c.request.isAborted() {
+	if c.frames != nil && c.request.Aborted() {
 		_ = c.SetWriteDeadline(time.Now().Add(closeTime))
 		c.goAway()
 	}
@@ -75,6 +76,7 @@ func CloseWrite(c net.Conn) error {
 
 func (c *conn) closeNow() error {
 	defer c.request.forgetConn(c)
+	defer c.closed.Store(true)
 	return c.Conn.Close()
 }
 

@@ -34,19 +34,20 @@ type Request struct {
 	writer  writer
 	relayed bool
 
-	mu       sync.Mutex // guards the fields below
-	phase    phase
-	conn     *conn             // the hijacked connection while it is open
-	aborted  bool              // the end of the connection is scheduled
-	watched  []context.Context // the arguments of AbortWith
-	cleanups []func() bool     // run when the request ends
+	mu         sync.Mutex // guards the fields below
+	phase      phase
+	conn       *conn             // the hijacked connection while it is open
+	responding bool              // the final header was written
+	aborted    bool              // the end of the connection is scheduled
+	watched    []context.Context // the arguments of AbortWith
+	cleanups   []func() bool     // run when the request ends
 }
 
 type phase int
 
 const (
 	handling    phase = iota // the handler runs
-	interrupted              // the handler runs, and its reads and writes fail
+	interrupted              // the handler runs, and can no longer wait for its client
 	detached                 // the handler has returned, and the hijacked connection is open
 	ended
 )
@@ -132,6 +133,7 @@ func (q *Request) Abort(cause error) {
 
 // Finish must be called when the handler has returned or panicked.
 func (q *Request) Finish() {
+	q.beginResponse()
 	q.cancel(nil)
 	RemoveUploads(q.HTTP)
 	q.mu.Lock()
@@ -169,12 +171,18 @@ func (q *Request) atEnd(cleanUp func() bool) {
 // after calls f after d, unless the request ends first.
 func (q *Request) after(d time.Duration, f func()) { q.atEnd(time.AfterFunc(d, f).Stop) }
 
-// isAborted also reports an abort whose goroutine has not run yet.
-func (q *Request) isAborted() bool {
+// Aborted reports whether this request or an enclosing one was aborted, or is about to be.
+func (q *Request) Aborted() bool {
+	if q.parent != nil && q.parent.Aborted() {
+		return true
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.aborted || slices.ContainsFunc(q.watched, func(c context.Context) bool { return c.Err() != nil })
 }
+
+// Hijacked reports whether the request has an open hijacked connection.
+func (q *Request) Hijacked() bool { return q.hijacked() != nil }
 
 func (q *Request) hijacked() *conn {
 	q.mu.Lock()
@@ -188,7 +196,8 @@ func (q *Request) closeWebSocket() {
 	}
 }
 
-// interrupt makes all reads and writes of the request fail, including those that are blocked.
+// interrupt makes all reads and writes of the request fail, including those that are blocked. A handler
+// that has not begun its response is slow for another reason, so its writes get answerTime once they begin.
 func (q *Request) interrupt() {
 	err := q.expireDeadlines()
 	if c := q.hijacked(); c != nil {
@@ -202,10 +211,28 @@ func (q *Request) interrupt() {
 func (q *Request) expireDeadlines() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.phase != handling || q.conn != nil {
+	if q.phase > interrupted || q.conn != nil {
 		return nil
 	}
 	q.phase = interrupted
 	control, past := http.NewResponseController(q.writer.ResponseWriter), time.Now().Add(-time.Second)
+	if !q.responding {
+		return control.SetReadDeadline(past)
+	}
 	return errors.Join(control.SetWriteDeadline(past), control.SetReadDeadline(past))
+}
+
+// beginResponse must be called before the final header is written.
+func (q *Request) beginResponse() {
+	q.mu.Lock()
+	late := q.phase == interrupted && !q.responding
+	q.responding = true
+	q.mu.Unlock()
+	if !late {
+		return
+	}
+	if q.HTTP.ProtoMajor == 1 { // The read deadline has canceled the context of the whole connection.
+		q.writer.Header().Set("Connection", "close")
+	}
+	q.after(answerTime, q.interrupt)
 }

@@ -113,17 +113,18 @@ func (q *Request) trackEvents() {
 
 // trackConn ends a hijacked connection at a stop. A local handler's own protocol is left to the handler.
 func (q *Request) trackConn(c *conn) {
+	end := func() {
+		q.Abort(ErrStopping)
+		q.interrupt()
+	}
 	switch {
 	case c.frames != nil:
 		q.afterStop(stopDelay, func() {
-			q.after(answerTime, func() {
-				q.cancel(ErrStopping)
-				q.interrupt()
-			})
+			q.after(answerTime, end)
 			c.goAway()
 		})
 	case q.relayed:
-		q.afterStop(q.tracker.drainTimeout, q.interrupt)
+		q.afterStop(q.tracker.drainTimeout, end)
 	default:
 		return
 	}

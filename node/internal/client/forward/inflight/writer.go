@@ -115,6 +115,7 @@ func (w *writer) begin(status int) {
 		return
 	}
 	w.status = status
+	w.request.beginResponse()
 	mediaType, _, _ := strings.Cut(w.Header().Get("Content-Type"), ";")
 	if strings.EqualFold(strings.TrimSpace(mediaType), "text/event-stream") {
 		w.request.trackEvents()

@@ -1,0 +1,68 @@
+package forward
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/client/forward/hop"
+	"github.com/oarlock/oarlock/node/internal/client/forward/legacy"
+)
+
+// conclude ends a request that has not run on this node.
+func (s *search) conclude(result hop.Result, began time.Time) {
+	if result.Outcome != hop.Answered && errors.Is(s.r.Context().Err(), context.Canceled) {
+		s.observe(hop.Canceled, began)
+	} else {
+		s.observe(result.Outcome, began)
+	}
+	s.upload.CloseConnIfUnread(s.w, s.r)
+	s.upload.Abandon(s.w, s.rt.AttemptTimeout())
+	switch {
+	case result.Abort && s.r.Context().Value(http.ServerContextKey) != nil:
+		// The deadline keeps the response incomplete even if middleware recovers from the panic.
+		_ = http.NewResponseController(s.w).SetWriteDeadline(time.Now().Add(-time.Second))
+		panic(http.ErrAbortHandler)
+	case result.Outcome == hop.Unavailable:
+		hop.RespondUnavailable(s.w)
+	case result.Outcome == hop.Invalid:
+		hop.RespondInvalid(s.w, result.Err)
+	case isTooLarge(result.Err):
+		http.Error(s.w, "the request's body is too large; the request may have run", http.StatusRequestEntityTooLarge)
+	case result.Outcome == hop.Unknown, result.Abort: // Without a server, nothing would recover from a panic.
+		http.Error(s.w, "the owner gave no answer; the request may have run", http.StatusBadGateway)
+	}
+}
+
+func (s *Service) observe(outcome hop.Outcome, began time.Time) {
+	for o := range s.observers.Range {
+		(*o.(*Observer))(outcome, time.Since(began))
+	}
+}
+
+// logFailure says why the request has found no holder.
+func (s *search) logFailure(cause error) {
+	if errors.Is(cause, base.ErrOverloaded) {
+		s.rt.Log.Warn("refusing requests because too many wait to be forwarded", "err", cause)
+		return
+	}
+	if errors.Is(cause, legacy.ErrPortClosed) {
+		s.rt.DirectLog.Warn("cannot forward a request", "err", cause)
+		return
+	}
+	s.rt.DirectLog.Debug("request found no owner", "shard", s.route.Shard, "err", cause)
+	for node, v := range s.visits {
+		if v.err != nil {
+			s.rt.DirectLog.Warn("cannot forward a request: check that the peer serves HTTP on Node.ForwardListener or at the address in its tag",
+				"peer", cmp.Or(s.peers.Name(node), node), "tag", s.endpoint.Tag(), "shard", s.route.Shard, "err", v.err)
+		}
+	}
+}
+
+func isTooLarge(err error) bool {
+	_, ok := errors.AsType[*http.MaxBytesError](err)
+	return ok
+}
