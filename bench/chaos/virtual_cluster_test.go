@@ -48,7 +48,9 @@ func newVirtualCluster(t *testing.T, nodes int, o nodetest.Options, log *history
 	o.Config = func(i int, c *node.Config) {
 		addr := fmt.Sprintf("node-%d:%d", i, 8000+v.processes)
 		v.members[i].web = &workload.Web{Listener: v.web.Listen(addr), Dial: v.web.DialContext}
-		c.Tags = v.members[i].web.Tags()
+		if i%2 == 1 { // The other nodes get their forwarded requests over shared connections.
+			c.Tags = v.members[i].web.Tags()
+		}
 		if configure != nil {
 			configure(i, c)
 		}

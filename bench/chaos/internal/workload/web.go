@@ -31,6 +31,13 @@ func (w *Web) Tags() map[string]string { return map[string]string{"http": w.addr
 
 func (w *Web) addr() string { return w.Listener.Addr().String() }
 
+// A portServer is a node that serves shared connections. The workloads are also built against releases
+// that lack these methods.
+type portServer interface {
+	ConfigureServer(*http.Server)
+	ForwardListener() net.Listener
+}
+
 // serve declares the process's HTTP server, unless another workload has done so.
 func (c *Client) serve() {
 	w := c.Web
@@ -40,6 +47,10 @@ func (c *Client) serve() {
 	w.mux, w.transport = http.NewServeMux(), &http.Transport{DialContext: w.Dial, ExpectContinueTimeout: time.Minute}
 	c.Go(func(ctx context.Context) {
 		server := &http.Server{Handler: w.mux}
+		if n, ok := any(c.N).(portServer); ok {
+			n.ConfigureServer(server)
+			go func() { _ = server.Serve(n.ForwardListener()) }() // Stops when the server is closed.
+		}
 		context.AfterFunc(ctx, func() { server.Close() })
 		_ = server.Serve(w.Listener) // If the server fails, so does the recovery check.
 		w.transport.CloseIdleConnections()
