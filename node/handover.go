@@ -27,7 +27,7 @@ import (
 // pool's Own then return [ErrClosed]. Runs of [Shard.RunOnce] continue until Shutdown.
 //
 // The tasks of package node/task get one and a half times DrainTimeout, for their requests and then for
-// their functions. Each task delays only its own key.
+// their functions, or all but 10 s of the time left in ctx if that is longer.
 //
 // If a shard's replicas must move first, HandOver waits for that move for up to DrainTimeout, but at
 // most four fifths of the time left in ctx.

@@ -5,11 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
+
+// maxRenewalPause limits the pause between two renewals of an epoch.
+const maxRenewalPause = 2 * time.Second
 
 // epochs separates the successive runs of a key under one hold, without a lock for each key.
 //
@@ -19,9 +23,10 @@ import (
 // refuse a write of the first run that is still on its way. All restarts that wait share that
 // renewal.
 type epochs struct {
-	current  atomic.Pointer[node.Lock] // nil until a task starts
-	settled  atomic.Uint64             // the token of the newest epoch whose predecessors are released
-	renewals *syncx.SharedCall[node.Token]
+	current   atomic.Pointer[node.Lock] // nil until a task starts
+	settled   atomic.Uint64             // the token of the newest epoch whose predecessors are released
+	renewals  *syncx.SharedCall[node.Token]
+	notBefore time.Time // the earliest start of the next renewal; used only within a renewal
 }
 
 // epochToken returns the token for a run that begins now. It fails only if the holder stops.
@@ -36,7 +41,12 @@ func (h *holder) epochToken() (node.Token, error) {
 // holder stops.
 func (h *holder) epochSince(mark uint64) (node.Token, error) {
 	return h.epochs.renewals.DoSince(h.active, mark, func() (node.Token, error) {
+		// A renewal can fence the writes of other keys, which are then repeated. The pause gives those
+		// writes time to commit, however many tasks keep failing.
+		syncx.Sleep(h.active, time.Until(h.epochs.notBefore))
+		began := time.Now()
 		err := h.runner.retry(h.active, "get a token", h.renewEpoch)
+		h.epochs.notBefore = time.Now().Add(min(2*time.Since(began), maxRenewalPause))
 		return node.Token(h.epochs.settled.Load()), err
 	})
 }

@@ -11,6 +11,9 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
+// shutdownReserve is the part of a long deadline that is left to the later steps of a shutdown.
+const shutdownReserve = 10 * time.Second
+
 // leftovers are the runs of a set on this node that have outlasted their holders, because they have
 // detached or were lost. The key's next run on this node waits for its leftover, and so does a stop of
 // the node.
@@ -78,12 +81,16 @@ func (l *leftovers) waited() time.Duration {
 	return time.Since(l.since)
 }
 
-// awaitLeftovers gives the leftovers their time when the node stops. Successive calls share that time.
+// awaitLeftovers gives the leftovers their time when the node stops, or more if the deadline of ctx
+// allows it. Successive calls share that time.
 func (s *localSet) awaitLeftovers(ctx context.Context) error {
 	for {
 		emptied := s.leftovers.emptied.Next()
 		err := s.checkLeftovers()
 		left := s.stopTimes().total() - s.leftovers.waited()
+		if deadline, ok := ctx.Deadline(); ok {
+			left = max(left, time.Until(deadline)-shutdownReserve)
+		}
 		if err == nil || left <= 0 || !syncx.SleepOrWake(ctx, emptied, left) {
 			return err
 		}

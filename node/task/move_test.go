@@ -189,3 +189,50 @@ func TestRun_OnlyOnCanary(t *testing.T) {
 		f.Await("the end of the warning", func() bool { return !f.warns(1, "does not run") })
 	})
 }
+
+// A stop with a long deadline waits for a batch that exceeds DrainTimeout. A job and a leadership
+// that the run guards outlast both the restarts of other keys and the handover.
+func TestMove_LongDeadline(t *testing.T) {
+	withFleet(t, "", func(t *testing.T, f *fleet) {
+		release := f.slowStop("key-0")
+		f.startAll()
+		keys := f.fill(6)
+		ctx, slow := t.Context(), f.running(keys[0])
+		guarded := f.Node(slow.node).Shard(slow.Key).Guarded(slow.Task)
+		lead, err := guarded.Campaign(ctx, "leader", nil)
+		must(t, err)
+		handedOver := make(chan error, 1)
+		must(t, errorOf(guarded.RunOnce(ctx, "billing", nil, func(context.Context, *node.Run) ([]byte, error) {
+			for _, key := range keys[1:] {
+				f.put(key, "next")
+				f.wantAnswer(0, key, "", "next")
+			}
+			go func() { handedOver <- f.Node(slow.node).HandOver(harness.Within(t, time.Minute)) }() // Stops with the run.
+			time.Sleep(20 * time.Second)
+			return nil, nil
+		})))
+		must(t, lead.Proclaim(ctx, []byte("still valid")))
+		release()
+		must(t, <-handedOver)
+	})
+}
+
+// Neighbours that keep failing on slow disks do not starve a guarded write.
+func TestGuarded_FailingNeighbours(t *testing.T) {
+	withFleet(t, "", func(t *testing.T, f *fleet) {
+		f.startAll()
+		healthy := f.running(f.fill(1)[0])
+		numbers, err := task.Open[int](t.Context(), f.Node(0), "tenants", nil)
+		must(t, err)
+		for i := range 100 {
+			must(t, numbers.Put(t.Context(), fmt.Sprint(i), i))
+		}
+		for i := range f.Len() {
+			f.Disk(i).Slow(40 * time.Millisecond)
+		}
+		guarded := f.Node(healthy.node).Shard(healthy.Key).Guarded(healthy.Task)
+		for range 20 {
+			must(t, errorOf(guarded.Put(harness.Within(t, time.Second), "cursor", nil, nil)))
+		}
+	})
+}

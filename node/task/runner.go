@@ -34,8 +34,9 @@ import (
 //
 // The run stays valid until fn returns, so fn can finish a batch and save its state. The key's next
 // run waits for that on whichever node it is, and other keys do not. Only a stopping node limits
-// the wait, to one and a half times DrainTimeout for the requests and fn together. Health names a
-// run that is overdue: its stop has taken DrainTimeout, of which fn has had at least half.
+// the wait: to one and a half times DrainTimeout for the requests and fn together, or until 10 s
+// before the deadline of its stop if that is later. Health names a run that is overdue: its stop
+// has taken DrainTimeout, of which fn has had at least half.
 //
 // # Results of fn
 //
