@@ -24,6 +24,7 @@ func init() {
 	bridge.AwaitOnStop = func(x bridge.Node, wait func(context.Context) error) {
 		x.(*Node).hooks.lateWork.Store(&wait, nil)
 	}
+	bridge.ExpectShutdownTime = func(x bridge.Node, timeout time.Duration) { x.(*Node).expectShutdownTime(timeout) }
 	bridge.Remaining = func(x bridge.Session) time.Duration {
 		s := x.(*Session)
 		return s.n.cluster.Load().renewer.Remaining(s.s)

@@ -14,9 +14,9 @@ import (
 // warningsTopic is the topic under which a node answers with its ownWarnings, as a JSON array.
 const warningsTopic = "oarlock/warnings"
 
-// ownWarnings describes the work that keeps failing on this node. Such work does not change the
-// verdict, because a rollout that waits for a healthy cluster may bring the fix. The texts omit the
-// errors, which may quote the service's data.
+// ownWarnings describes the work that keeps failing on this node, and replicas that are too large for
+// its shutdown. Neither changes the verdict, because a rollout that waits for a healthy cluster may
+// bring the fix. The texts omit the errors, which may quote the service's data.
 func (n *Node) ownWarnings() (all []string) {
 	for _, s := range n.rt.Failures.Summaries() {
 		if s.Failing > 0 {
@@ -26,6 +26,9 @@ func (n *Node) ownWarnings() (all []string) {
 	all = append(all, n.rt.Failures.Warnings()...)
 	if more := len(all) - maxListed; more > 0 {
 		all = append(all[:maxListed], fmt.Sprintf("work keeps failing in %d more pools or task sets", more))
+	}
+	if warning := n.outgrown.warning.Load(); warning != nil {
+		all = append(all, *warning)
 	}
 	return all
 }
@@ -82,7 +85,7 @@ func (n *Node) memberWarnings(ctx context.Context) (all []string) {
 	}
 	slices.Sort(all)
 	if len(remaining) > 0 {
-		all = append(all, listNodes(remaining)+": work keeps failing")
+		all = append(all, listNodes(remaining)+": work keeps failing, or the shutdown time is too short")
 	}
 	return all
 }

@@ -59,6 +59,7 @@ type Node struct {
 	hooks        shutdownHooks     // of OnShutdown
 	detachLogger func()            // from dragonboat's log
 	badValues    badValues         // of Live
+	outgrown     outgrown
 	timeline     timeline
 
 	featureStates sync.Map // see bridge.State

@@ -55,8 +55,8 @@ func (n *Node) announceProblems(ctx context.Context, hasCertificateFiles bool) {
 	var announced flags
 	for ctx.Err() == nil {
 		changed, handlersChanged := n.badValues.changed.Next(), n.calls.Problems.Changed.Next()
-		workChanged := n.rt.Failures.Changed.Next()
-		has := flags{problems: len(n.ownProblems()) > 0, warnings: n.rt.Failures.AnyFailing()}
+		workChanged, sizeChanged := n.rt.Failures.Changed.Next(), n.outgrown.changed.Next()
+		has := flags{problems: len(n.ownProblems()) > 0, warnings: n.rt.Failures.AnyFailing() || n.outgrown.warning.Load() != nil}
 		if has != announced {
 			if n.peers.Gossip.Update(func(r *membership.Record) { r.HasProblems, r.HasWarnings = has.problems, has.warnings }) == nil {
 				announced = has
@@ -66,6 +66,7 @@ func (n *Node) announceProblems(ctx context.Context, hasCertificateFiles bool) {
 		case <-changed:
 		case <-handlersChanged:
 		case <-workChanged:
+		case <-sizeChanged:
 		case <-poll:
 		case <-ctx.Done():
 		}

@@ -119,12 +119,15 @@ func (n *Node) retire(ctx context.Context, restartWait time.Duration) error {
 // closeReserve is the most time that awaitTurn leaves unused.
 const closeReserve = 10 * time.Second
 
+// turnWait returns the part of the remaining time that awaitTurn may use.
+func turnWait(left time.Duration) time.Duration { return left - min(left/3, closeReserve) }
+
 // awaitTurn waits until the cluster can do without this node's replicas, and reports whether all
 // other nodes are stopping too. It leaves time for the rest of the shutdown.
 func (n *Node) awaitTurn(ctx context.Context, restartWait time.Duration) (last bool, err error) {
 	wait := 2 * n.cfg.DrainTimeout
 	if end, ok := ctx.Deadline(); ok {
-		wait = time.Until(end) - min(time.Until(end)/3, closeReserve)
+		wait = turnWait(time.Until(end))
 	}
 	limits := departure.Limits{Deadline: time.Now().Add(wait), Restart: restartWait}
 	if n.losesReplicas() {

@@ -14,6 +14,7 @@ import (
 	"github.com/oarlock/oarlock/bench/chaos/internal/history"
 	"github.com/oarlock/oarlock/bench/chaos/internal/procs"
 	"github.com/oarlock/oarlock/bench/chaos/internal/schedule"
+	"github.com/oarlock/oarlock/bench/internal/aging"
 )
 
 // runLab runs the schedule on real processes and reports the result.
@@ -29,6 +30,11 @@ func runLab(ctx context.Context, o options, stdout io.Writer) (status int, err e
 		SnapshotEntries: o.snapshotEntries, Load: o.load, Patience: o.recoverWithin,
 		Interrupted: ctx.Done(), Log: &history.Log{}, Steady: o.lasting != "", Severity: schedule.Severity(o.severity),
 		Strain: o.strain,
+	}
+	if o.aged {
+		// The logs stay below the size at which they are compacted, and together fit on a node's disk.
+		config.Age = aging.Age{LogMiB: min(40, 160/o.shards), Timers: 40_000 / o.shards, Departed: 30}
+		config.SnapshotEntries = 0
 	}
 	config.Binary, err = os.Executable()
 	if err != nil {
@@ -68,6 +74,9 @@ func runSchedule(ctx context.Context, o options, cluster *procs.Cluster, out *lo
 		return exitBroken, err
 	}
 	title := fmt.Sprintf("Seed %d, %d nodes, %d shards, %v", o.seed, o.nodes, o.shards, o.duration)
+	if o.aged {
+		title += ", aged"
+	}
 	if o.release != "" {
 		title += ", mixed with release " + o.release
 	}

@@ -29,6 +29,7 @@ type options struct {
 	load, severity                float64
 	faults, network, release, out string
 	lasting                       string
+	aged                          bool
 	strain                        worker.Strain
 }
 
@@ -42,6 +43,7 @@ func parseOptions(args []string, stderr io.Writer) (o options, err error) {
 	f.Float64Var(&o.severity, "severity", 1, "factor for the delays, losses and pauses of a lasting fault, 0.1 to 2.5")
 	f.IntVar(&o.strain.Busy, "busy", 0, "number of goroutines that keep every node's process busy for the whole run")
 	f.DurationVar(&o.strain.SyncDelay, "sync-delay", 0, "time that is added to every node's syncs for the whole run")
+	f.BoolVar(&o.aged, "aged", false, "begin with long logs, many timers and many departed members; implies -snapshot-entries 0")
 	f.IntVar(&o.nodes, "nodes", 5, "number of nodes, 3 to 9")
 	f.IntVar(&o.shards, "shards", 4, "number of shards, 1 to 64")
 	f.Float64Var(&o.load, "load", 1, "factor for the rate of calls, 0.1 to 100")

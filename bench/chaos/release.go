@@ -50,7 +50,8 @@ func buildRelease(ctx context.Context, version, dir string) (string, error) {
 	mainFile := filepath.Join(dir, "main.go")
 	replace := map[string]string{filepath.Join(release, mainPackage, "main.go"): mainFile}
 	for _, pkg := range []string{
-		"bench/chaos/internal/history", "bench/chaos/internal/workload", "bench/chaos/internal/worker", "bench/internal/strain", "node/nodetest/probe",
+		"bench/chaos/internal/history", "bench/chaos/internal/workload", "bench/chaos/internal/worker",
+		"bench/internal/aging", "bench/internal/strain", "node/nodetest/probe",
 	} {
 		hidden, _ := os.ReadDir(filepath.Join(release, pkg)) // an old release has no such package
 		for _, f := range hidden {

@@ -46,6 +46,9 @@ func newVirtualCluster(t *testing.T, nodes int, o nodetest.Options, log *history
 	v := &virtualCluster{t: t, shards: o.Shards, log: log, only: only, epoch: time.Now(), members: make([]virtualMember, nodes)}
 	configure := o.Config
 	o.Config = func(i int, c *node.Config) {
+		if i >= nodes {
+			return // a client without workloads
+		}
 		addr := fmt.Sprintf("node-%d:%d", i, 8000+v.processes)
 		v.members[i].web = &workload.Web{Listener: v.web.Listen(addr), Dial: v.web.DialContext}
 		if i%2 == 1 { // The other nodes get their forwarded requests over shared connections.

@@ -48,15 +48,20 @@ func TestVirtual(t *testing.T) {
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
-			var events history.Log
-			defer func() { // also runs after a fatal error in the bubble
-				if h := events.Events(); t.Failed() || len(violations(h)) > 0 {
-					explain(t, seed, h)
-				}
-			}()
-			runVirtual(t, seed, &events, nil)
+			checkHistory(t, seed, func(events *history.Log) { runVirtual(t, seed, events, nil) })
 		})
 	}
+}
+
+// checkHistory checks the history that run records, and explains a failure.
+func checkHistory(t *testing.T, seed uint64, run func(*history.Log)) {
+	var events history.Log
+	defer func() { // also runs after a fatal error in the bubble
+		if h := events.Events(); t.Failed() || len(violations(h)) > 0 {
+			explain(t, seed, h)
+		}
+	}()
+	run(&events)
 }
 
 // explain reports a failed seed, and keeps its timeline and history.
@@ -84,10 +89,7 @@ func runVirtual(t *testing.T, seed uint64, events *history.Log, change func(*sch
 			o.Secret = []byte("the secret of the virtual fault lab")
 		}
 		v := newVirtualCluster(t, nodes, o, events)
-		s := &schedule.Schedule{
-			Cluster: v, Nodes: nodes, Shards: o.Shards, Faults: v.faults(), Seed: seed, Duration: virtualDuration,
-			RecoverWithin: time.Minute, Log: events, Now: v.now, Logf: t.Logf,
-		}
+		s := v.schedule(seed)
 		if change != nil {
 			change(s, v)
 		}
@@ -95,6 +97,14 @@ func runVirtual(t *testing.T, seed uint64, events *history.Log, change func(*sch
 			t.Error(err)
 		}
 	})
+}
+
+// schedule returns the seed's schedule of all faults.
+func (v *virtualCluster) schedule(seed uint64) *schedule.Schedule {
+	return &schedule.Schedule{
+		Cluster: v, Nodes: len(v.members), Shards: v.shards, Faults: v.faults(), Seed: seed, Duration: virtualDuration,
+		RecoverWithin: time.Minute, Log: v.log, Now: v.now, Logf: v.t.Logf,
+	}
 }
 
 // violations returns the violations by the name of their checker.

@@ -135,6 +135,7 @@ func (o *Options) runService(ctx context.Context, args []string, setup SetupFunc
 		return err
 	}
 	defer listener.Close()
+	s.ShutdownDelay = budget.delay
 	s.Work = &work{setup: setup, log: o.Logger, listener: listener, budget: budget, paused: f.paused}
 	return s.Run(ctx)
 }

@@ -14,10 +14,12 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/service/settings"
 )
 
@@ -35,6 +37,8 @@ type Service struct {
 	Metrics prometheus.Gatherer
 	// Work may be nil.
 	Work Work
+	// ShutdownDelay is the part of the shutdown that passes before Work lets the node hand over.
+	ShutdownDelay time.Duration
 }
 
 // Work is what a service does with its node.
@@ -66,6 +70,7 @@ func (s *Service) Run(ctx context.Context) error {
 	if err != nil {
 		return o.fatalIf(isPermanent(err), o.Explain(err))
 	}
+	bridge.ExpectShutdownTime(n, o.ShutdownTimeout-s.ShutdownDelay)
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	i := &Instance{Node: n, probes: n.Handler(), stopping: running.Done(), stop: stop}

@@ -13,6 +13,7 @@ import (
 	"github.com/oarlock/oarlock/bench/chaos/internal/history"
 	"github.com/oarlock/oarlock/bench/chaos/internal/schedule"
 	"github.com/oarlock/oarlock/bench/chaos/internal/worker"
+	"github.com/oarlock/oarlock/bench/internal/aging"
 )
 
 // Config describes a Cluster.
@@ -31,6 +32,8 @@ type Config struct {
 	Secret          []byte
 	SnapshotEntries uint64
 	Load            float64
+	// Age is given to the cluster once all nodes have started.
+	Age aging.Age
 	// Strain applies to every node for the whole run.
 	Strain worker.Strain
 	// Patience limits the wait for a node to open or to shut down.
@@ -115,11 +118,15 @@ func (c *Cluster) Start(i int) error {
 	if err != nil {
 		return err
 	}
+	var age aging.Age
+	if m.process == nil && i == c.Nodes-1 {
+		age = c.Age
+	}
 	c.processes++
 	p, err := c.spawn(binary, worker.Spec{
 		Node: i, Process: c.processes, Config: config, SnapshotEntries: c.SnapshotEntries,
 		Shards: c.Shards, Load: c.Load, Replaces: m.replaces, Epoch: c.epoch,
-		Steady: c.Steady, Strain: c.Strain,
+		Steady: c.Steady, Strain: c.Strain, Age: age,
 	})
 	if err != nil {
 		return err

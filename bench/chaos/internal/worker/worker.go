@@ -24,6 +24,7 @@ import (
 
 	"github.com/oarlock/oarlock/bench/chaos/internal/history"
 	"github.com/oarlock/oarlock/bench/chaos/internal/workload"
+	"github.com/oarlock/oarlock/bench/internal/aging"
 	"github.com/oarlock/oarlock/bench/internal/strain"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/nodetest/probe"
@@ -50,6 +51,7 @@ type Spec struct {
 	Replaces        string
 	Steady          bool // also run workload.Steady
 	Strain          Strain
+	Age             aging.Age // given to the cluster before this worker starts its workloads
 	// Epoch is the reading of Clock at the start of the run.
 	Epoch time.Duration
 }
@@ -107,6 +109,9 @@ func run() error {
 	n, err := probe.Open(context.Background(), config, spec.SnapshotEntries)
 	if err != nil {
 		return err
+	}
+	if err := spec.Age.Apply(terminated, n.Node, config, spec.Shards); err != nil {
+		return fmt.Errorf("age the cluster: %w", err)
 	}
 	c := &workload.Client{Recorder: r, N: n.Node, Web: web, Shards: spec.Shards, Load: spec.Load, Term: n.Term, Replaces: spec.Replaces}
 	if spec.Steady {
