@@ -125,13 +125,16 @@ func (f *fleet) splitByReplica() (with, without []int) {
 }
 
 // keepWriting writes to every shard through node i until stop is called. No write may fail.
-func (f *fleet) keepWriting(i int) (stop func()) {
+func (f *fleet) keepWriting(i int) (stop func()) { return f.keepWritingWithin(i, 3*time.Second) }
+
+// keepWritingWithin is keepWriting with a timeout for each write.
+func (f *fleet) keepWritingWithin(i int, timeout time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(f.t.Context())
 	n := f.Node(i)
 	var writer sync.WaitGroup
 	writer.Go(func() { // Stops when stop is called.
 		for s := 0; ctx.Err() == nil; s++ {
-			if _, err := n.ShardAt(s%f.shards+1).Put(harness.Within(f.t, 3*time.Second), "w", nil, nil); err != nil {
+			if _, err := n.ShardAt(s%f.shards+1).Put(harness.Within(f.t, timeout), "w", nil, nil); err != nil {
 				f.t.Errorf("write to shard %d: %v", s%f.shards+1, err)
 				return
 			}

@@ -67,6 +67,24 @@ func testRollout(t *testing.T, o fleetOptions) {
 	})
 }
 
+// No write pauses while an aged cluster is replaced a quarter at a time, although the addresses of the
+// old pods go silent.
+func TestRollout_WritesDoNotPause(t *testing.T) {
+	pods := max(4, harness.Scale(4, 20))
+	runFleet(t, fleetOptions{nodes: pods, ephemeral: true, aged: true}, func(t *testing.T, f *fleet) {
+		defer f.keepWritingWithin(harness.AddClient(f.Cluster), 500*time.Millisecond)()
+		for old := 0; old < pods; old += pods / 4 {
+			f.grow(pods / 4)
+			f.AwaitReady()
+			harness.Concurrently(pods/4, func(k int) {
+				f.stop(old + k)
+				f.Isolate(old + k)
+			})
+		}
+		f.wantIntact()
+	})
+}
+
 // Nothing is lost if each new node crashes after a while, whether or not it has become ready by then.
 func TestRollout_Failing(t *testing.T) {
 	lifetimes := []time.Duration{42, 10, 33, 37, 39, 50, 65, 75, 80, 100, 130}
