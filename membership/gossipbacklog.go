@@ -144,6 +144,10 @@ func (m *Membership) resync() error {
 	if len(peers) == 0 {
 		return nil
 	}
-	p := peers[rand.N(len(peers))]
+	return m.exchangeWith(peers[rand.N(len(peers))])
+}
+
+// exchangeWith makes a full exchange with a member.
+func (m *Membership) exchangeWith(p Member) error {
 	return m.gossip.join(formatTarget(m.table.recipient(p.ID), p.Addr))
 }

@@ -29,6 +29,7 @@ type Membership struct {
 	log        hclog.Logger
 	done       chan struct{} // closed by Close
 	seedsTried chan struct{} // see Sought
+	repeat     chan struct{} // wakes repeatLoop
 	recheck    chan struct{} // capacity 1: wakes recheckLoop
 	lookups    pendingLookups
 	seeds      seedResults
@@ -71,7 +72,7 @@ func open(c Config, ownTimers bool) (*Membership, error) {
 	}
 	// Drop the secrets, because printing a Membership would reveal them.
 	c.Secret, c.OldSecrets = nil, nil
-	m := &Membership{config: c, table: t, gossip: g, logWriter: out, log: c.Logger, done: make(chan struct{}), seedsTried: make(chan struct{}), recheck: make(chan struct{}, 1), updateSem: make(chan struct{}, 1), lookups: pendingLookups{byHost: map[string]*hostLookup{}}}
+	m := &Membership{config: c, table: t, gossip: g, logWriter: out, log: c.Logger, done: make(chan struct{}), seedsTried: make(chan struct{}), repeat: make(chan struct{}, 1), recheck: make(chan struct{}, 1), updateSem: make(chan struct{}, 1), lookups: pendingLookups{byHost: map[string]*hostLookup{}}}
 	ctx, cancel := context.WithCancel(context.Background())
 	m.startDiscovery(ctx)
 	if c.Observer {
@@ -86,6 +87,7 @@ func open(c Config, ownTimers bool) (*Membership, error) {
 		m.maintenanceLoop()
 	})
 	m.wg.Go(m.recheckLoop)
+	m.wg.Go(func() { m.repeatLoop(ctx) })
 	if ownTimers {
 		m.wg.Go(func() { g.spread(t, m.done) })
 		m.wg.Go(func() { m.resyncLoop(ctx) })
@@ -109,6 +111,9 @@ func (m *Membership) Update(f func(*Record)) error {
 	next.Tags = maps.Clone(next.Tags)
 	if next.ID != old.ID || next.Incarnation != old.Incarnation || next.Nonce != old.Nonce {
 		return fmt.Errorf("%w: ID, Incarnation and Nonce are fixed", ErrInvalid)
+	}
+	if movesReplicas(old, next.Record) {
+		signal(m.repeat)
 	}
 	return m.publishLocked(next)
 }

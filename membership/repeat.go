@@ -1,0 +1,49 @@
+package membership
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"time"
+)
+
+// Gossip sends a few copies of each record to random members, including members that have just crashed
+// or left. If those outnumber the live members, all copies may be lost, and so may the next periodic
+// exchanges. A stopping node cannot wait that long to learn of its successor, or to be heard by the
+// planner. A node with replicas therefore repeats such a change in full exchanges with its peers.
+const (
+	repeatDelay = 5 * gossipInterval // lets several changes share the exchanges
+	repeatPeers = 8
+)
+
+// movesReplicas reports whether a change of a node's record may cause replicas to move.
+func movesReplicas(old, next Record) bool {
+	changed := old.Cluster != next.Cluster || old.Leaves != next.Leaves || old.Drains != next.Drains
+	return changed && !next.NoReplicas
+}
+
+// repeatLoop repeats this node's record after each signal, until ctx ends.
+func (m *Membership) repeatLoop(ctx context.Context) {
+	var exchanges sync.WaitGroup
+	defer exchanges.Wait()
+	for {
+		select {
+		case <-m.repeat:
+		case <-ctx.Done():
+			return
+		}
+		select {
+		case <-time.After(repeatDelay):
+		case <-ctx.Done():
+			return
+		}
+		if m.table.selfRecord().leaving {
+			return
+		}
+		peers := m.Select(func(p Member) bool { return p.State == Alive && !p.NoReplicas && p.ID != m.config.Self.ID })
+		rand.Shuffle(len(peers), func(i, k int) { peers[i], peers[k] = peers[k], peers[i] })
+		for _, p := range peers[:min(len(peers), repeatPeers)] {
+			exchanges.Go(func() { _ = m.exchangeWith(p) }) // Stops with the exchange, or at Close.
+		}
+	}
+}

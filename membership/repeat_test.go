@@ -1,0 +1,33 @@
+package membership
+
+import (
+	"testing"
+	"time"
+)
+
+// A node's only live peer learns within a second that the node has joined its cluster or is stopping,
+// although most of the gossip goes to clients that have just crashed.
+func TestMembership_Update_AmongCrashedMembers(t *testing.T) {
+	for range 3 {
+		withCluster(t, func(t *testing.T, w *testCluster) {
+			sites := w.startAll(20, func(c *Config) { c.Self.NoReplicas = c.Self.ID > testID(2) })
+			for _, s := range sites[2:] {
+				s.kill()
+			}
+			for what, change := range map[string]func(*Record){
+				"the cluster is known": func(r *Record) { r.Cluster = testID(99) },
+				"the drain is known":   func(r *Record) { r.Drains = true },
+				"the stop is known":    func(r *Record) { r.Leaves = true },
+			} {
+				if err := sites[0].Update(change); err != nil {
+					t.Fatal(err)
+				}
+				want := sites[0].Self()
+				w.until(time.Second, what, func() bool {
+					got, _ := sites[1].Member(want.ID)
+					return got.Cluster == want.Cluster && got.Drains == want.Drains && got.Leaves == want.Leaves
+				})
+			}
+		})
+	}
+}
