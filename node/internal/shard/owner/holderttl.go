@@ -59,3 +59,15 @@ func (h *HolderTTL) Logged(sent, asked, ttl time.Duration, heard fsm.Token) {
 		h.least = max(h.least, asked)
 	}
 }
+
+// PromisedTTL returns the TTL that the log gets from a renewal that passes a session to the voters. The
+// holder has asked for the TTL asked, and has named the log event heard.
+//
+// The event shows that the request was not overtaken, but only if the voters already keep the session.
+// Until then an owner grants renewals in memory, which leave no event and may be for the whole TTL.
+func PromisedTTL(logged fsm.Session, heard fsm.Token, asked time.Duration) time.Duration {
+	if !logged.Promised {
+		return max(logged.TTL, asked)
+	}
+	return fsm.Life{Heard: logged.Heard}.Resized(heard, logged.TTL, asked)
+}

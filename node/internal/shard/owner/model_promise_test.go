@@ -12,6 +12,7 @@ import (
 // This model has one session, whose holder renews at the voters and at the owner. Messages are delayed,
 // lost and repeated, voters restart and lag, and the owner, the membership and the TTL change. Any node may ask
 // for silence or recall the session at any time.
+// Some sessions begin in format 4, where the owner renews them in memory until the format rises.
 // The main model covers the owner's own grants, which here are one deadline.
 
 const (
@@ -29,7 +30,7 @@ type promiseRules struct {
 
 	startIsNoContact, changeIsNoContact, mixesMemberships, minority                       bool
 	unloggedTTL, shrinksEarly, shrinksLate, trustsOldRise                                 bool
-	fromReply, grantEndsLater, successorMissesGrants                                      bool
+	fromReply, grantEndsLater, successorMissesGrants, forgetsGrantsInMemory               bool
 	ignoresRecall, forgetsRecall, laggardConfirms, recallDropsPromises, recallIsOvertaken bool
 }
 
@@ -57,6 +58,7 @@ const (
 type ownerRequest struct {
 	sent, ttl, logged time.Duration
 	heard, answered   fsm.Token
+	inMemory          bool // granted without a log event
 }
 
 // A promiseRound is a renewal or a question about silence.
@@ -84,6 +86,7 @@ type promiseModel struct {
 	renewals                    [2]promiseRound
 	question                    promiseRound
 	expired                     bool
+	format4                     bool
 	unreached, unasked, lagging uint // the nodes that get no renewal, no question and no new membership
 }
 
@@ -116,20 +119,28 @@ func (m *promiseModel) grant() {
 	if m.expired || q.ttl == 0 {
 		return
 	}
+	if m.format4 {
+		m.granted, q.inMemory = max(m.granted, m.fast()+Stretch(q.ttl)), true
+		m.format4 = m.rng.IntN(3) > 0
+		return
+	}
 	if m.shrinksLate && q.heard != 0 {
 		q.heard = m.heard()
 	}
-	m.logged = fsm.Life{Heard: m.heard()}.Resized(q.heard, m.logged, q.ttl)
+	promised := m.keepers[m.heard()] != byOwner || m.forgetsGrantsInMemory
+	m.logged = PromisedTTL(fsm.Session{TTL: m.logged, Heard: m.heard(), Promised: promised}, q.heard, q.ttl)
 	m.granted, m.keepers = m.fast()+Stretch(m.logged), append(m.keepers, byVoters)
 	q.logged, q.answered = m.logged, m.heard()
 }
 
 func (m *promiseModel) receiveGrant() {
 	q := m.requests[m.rng.IntN(2)]
+	if q.inMemory || q.answered != 0 {
+		m.trust = Extend(m.trust, m.now, LeaseUntil(q.sent, q.ttl))
+	}
 	if q.answered == 0 {
 		return
 	}
-	m.trust = Extend(m.trust, m.now, LeaseUntil(q.sent, q.ttl))
 	if m.trustsOldRise {
 		q.sent = m.now + 1
 	}
@@ -327,6 +338,11 @@ func walkPromises(rules promiseRules, seed uint64) (expired, trusted bool) {
 		promiseRules: rules, rng: rand.New(rand.NewPCG(5, seed)), memberships: []uint{1<<(1+seed%4) - 1},
 		trust: int64(ttl), granted: Stretch(ttl), logged: ttl, holder: OpenedFor(1, ttl, 0), keepers: make([]promiseKeeper, 2),
 	}
+	if seed%7 == 0 {
+		const long = 5 * promiseTick
+		m.format4, m.keepers = true, []promiseKeeper{byOwner, byOwner}
+		m.trust, m.granted, m.logged, m.holder = int64(long), Stretch(long), long, OpenedFor(1, long, 0)
+	}
 	m.changes = 1 + m.rng.Uint64N(4)
 	if m.rng.IntN(2) == 0 {
 		m.unreached, m.lagging = m.rng.UintN(1<<promiseNodes), m.rng.UintN(8)
@@ -394,6 +410,7 @@ func TestModel_PromiseMutants(t *testing.T) {
 		"ShrinksEarly":          func(r *promiseRules) { r.shrinksEarly = true },
 		"ShrinksLate":           func(r *promiseRules) { r.shrinksLate = true },
 		"TrustsOldRise":         func(r *promiseRules) { r.trustsOldRise = true },
+		"ForgetsGrantsInMemory": func(r *promiseRules) { r.forgetsGrantsInMemory = true },
 		"IgnoresRecall":         func(r *promiseRules) { r.ignoresRecall = true },
 		"ForgetsRecall":         func(r *promiseRules) { r.forgetsRecall = true },
 		"LaggardConfirms":       func(r *promiseRules) { r.laggardConfirms = true },
