@@ -53,6 +53,7 @@ func TestAimed(t *testing.T) {
 		{"isolated-holder", isolatedHolder, 3, ownerLease, false},
 		{"distant-holder", distantHolder, 3, ownerLease, false},
 		{"holder-in-failover", holderInFailover, 3, ownerLease, false},
+		{"holder-without-owner", holderWithoutOwner, 3, ownerLease, false},
 		{"frozen-holder", frozenHolder, 3, ownerLease, false},
 		{"lost-replies", lostReplies, 3, ownerLease, true},
 		{"lost-call-reply", lostCallReply, 3, ownerLease, false},

@@ -38,6 +38,16 @@ func holderInFailover(v *virtualCluster) {
 	v.lock(2)
 }
 
+// holderWithoutOwner partitions a holder that has been renewing away from the owner. Only the third
+// voter's promise then keeps the session.
+func holderWithoutOwner(v *virtualCluster) {
+	v.lock(1)
+	v.c.Reject(1, 0)
+	time.Sleep(2 * sessionTTL)
+	v.c.Isolate(1)
+	v.lock(2)
+}
+
 // frozenHolder has a holder with a frozen clock write after its successor. The write goes through a
 // node with a live session, so only the guard can reject it.
 func frozenHolder(v *virtualCluster) {

@@ -31,7 +31,7 @@ func promiseMutants() []mutant {
 	}, {
 		name: "owner-ignores-voters", pkg: expiry,
 		testPkg: scenarios, run: "TestVoters_Restart", check: "still trusts",
-		from: "owner.Silent(poll.answers[i], poll.asked)",
+		from: "owner.Silent(e.answers, e.asked)",
 		to:   "true",
 	}, {
 		name: "promise-outlasts-logged-ttl", pkg: owner,
@@ -51,8 +51,8 @@ func promiseMutants() []mutant {
 	}, {
 		name: "promised-ttl-is-not-logged", pkg: expiry,
 		testPkg: scenarios, run: "TestVoters_LongerTTLSurvivesRestarts", check: "still trusts",
-		from: "s.TTL, cmp.Or(x.ttl, x.logged))",
-		to:   "s.TTL, s.TTL)",
+		from: "cmp.Or(x.ttl, x.logged))",
+		to:   "s.TTL)",
 	}, {
 		name: "stale-voter-answers", pkg: expiry,
 		testPkg: expiry, run: "TestPromises_MembershipChange", check: "during the change",
@@ -96,7 +96,7 @@ func promiseMutants() []mutant {
 	}, {
 		name: "recall-drops-promises", pkg: expiry,
 		testPkg: expiry, run: "TestSessionTracker_Judge_Recall", check: "want the promised",
-		from: "s.Session = owner.Recalled(s.Session, poll.asked, end, now)",
+		from: "s.Session = owner.Recalled(s.Session, e.asked, until, now)",
 		to:   "",
 	}, {
 		name: "sessions-are-never-recalled", pkg: expiry,
@@ -108,6 +108,12 @@ func promiseMutants() []mutant {
 		run: "holder-in-failover", check: overlap,
 		from: "owner.Promise(x.until, now, ttl)",
 		to:   "owner.Promise(x.until, now, ttl/4)",
+	}, {
+		// Holders give up 5% early, so a smaller error would cause no overlap.
+		name: "promise-ends-early", pkg: owner,
+		run: "holder-without-owner", check: overlap,
+		from: "max(until, now+Stretch(ttl))",
+		to:   "max(until, now+ttl*9/10)",
 	}, {
 		name: "assumed-renewal-ends-grace", pkg: expiry,
 		testPkg: expiry, run: "TestSessionTracker_RenewedSince", check: "was renewed since",

@@ -46,8 +46,9 @@ type machine struct {
 	loop   sync.WaitGroup
 	closed syncx.Signal // fires when Close returns
 
-	calls    atomic.Int32  // in progress, of those that an apply worker makes or waits for
-	applySem chan struct{} // holds a token while held entries are applied
+	calls    atomic.Int32              // in progress, of those that an apply worker makes or waits for
+	applying atomic.Pointer[time.Time] // when the update in progress began, or nil
+	applySem chan struct{}             // holds a token while held entries are applied
 
 	mu   sync.Mutex    // guards held
 	held []*heldUpdate // in the order of the log; an update stays until it has been applied
@@ -189,7 +190,10 @@ func (m *machine) applyHeld(durable uint64) bool {
 	defer func() { <-m.applySem }()
 	m.applies.Add(1)
 	defer m.applies.Add(-1)
+	defer m.applying.Store(nil)
 	for _, u := range m.heldUpTo(durable) {
+		began := time.Now()
+		m.applying.Store(&began)
 		if _, err := m.IOnDiskStateMachine.Update(u.entries); err != nil {
 			m.log.Fail(err)
 			return false

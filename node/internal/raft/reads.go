@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // maxSharedReads is the number of shared reads that a replica has in flight. A read stops counting
@@ -48,15 +50,13 @@ func (r *sharedReads) do(ctx context.Context, patience, hold time.Duration, read
 	}
 	done := make(chan error, 1)
 	go func() { // stops when the read ends, at the latest with the replica
-		overdue := time.AfterFunc(hold, func() { <-r.slots })
+		release := syncx.ReleaseBy(hold, func() { <-r.slots })
 		number := r.begun.Add(1)
 		err := read()
 		if err == nil {
 			r.succeeded.Store(number)
 		}
-		if overdue.Stop() {
-			<-r.slots
-		}
+		release()
 		done <- err
 	}()
 	select {

@@ -92,8 +92,6 @@ func (rep *Replica) replaceLeader(ctx context.Context, lost uint64) {
 // campaign. The lost leader is asked too, because after a pause of the whole cluster every follower
 // finds it silent.
 func (rep *Replica) winsLeaderPoll(ctx context.Context, own *wire.CanvassReply) bool {
-	ctx, cancel := context.WithTimeout(ctx, rep.rt.Timing().LeaderPoll)
-	defer cancel()
 	voters := rep.Voters()
 	for _, r := range rep.otherVoters() {
 		if !rep.local.Wanted(r.GetId()) {
@@ -104,11 +102,19 @@ func (rep *Replica) winsLeaderPoll(ctx context.Context, own *wire.CanvassReply) 
 	if self < 0 { // This replica is a learner, or has left the shard map.
 		return false
 	}
-	replies := make([]*wire.CanvassReply, len(voters))
+	replies := rep.askOpinions(ctx, voters)
 	replies[self] = own
+	return shouldCampaign(replies, self)
+}
+
+// askOpinions returns the opinion of each voter, or nil for this replica and for a voter that does not answer.
+func (rep *Replica) askOpinions(ctx context.Context, voters []*wire.Replica) []*wire.CanvassReply {
+	ctx, cancel := context.WithTimeout(ctx, rep.rt.Timing().LeaderPoll)
+	defer cancel()
+	replies := make([]*wire.CanvassReply, len(voters))
 	var asking sync.WaitGroup
 	for i, r := range voters {
-		if i == self {
+		if r.GetId() == rep.ID {
 			continue
 		}
 		asking.Go(func() { // Stops when answered or when ctx ends.
@@ -119,7 +125,7 @@ func (rep *Replica) winsLeaderPoll(ctx context.Context, own *wire.CanvassReply) 
 		})
 	}
 	asking.Wait()
-	return shouldCampaign(replies, self)
+	return replies
 }
 
 // shouldCampaign reports whether the voter at index self should campaign. replies has an element
@@ -131,14 +137,25 @@ func shouldCampaign(replies []*wire.CanvassReply, self int) bool {
 		case wire.CanvassReply_LEADER_ALIVE:
 			return false
 		case wire.CanvassReply_LEADER_LOST:
-			better := r.GetLastIndex() > own.GetLastIndex() || r.GetLastIndex() == own.GetLastIndex() && i < self
-			if better || r.GetTerm() > own.GetTerm() {
+			if betterCandidate(r, own, i < self) || r.GetTerm() > own.GetTerm() {
 				return false
 			}
 			agree++
 		}
 	}
 	return 2*agree > len(replies)
+}
+
+// betterCandidate reports whether a should campaign rather than b. The log comes first, because no voter
+// votes for a shorter log than its own. preferred says whether a precedes b in the shard map.
+func betterCandidate(a, b *wire.CanvassReply, preferred bool) bool {
+	switch {
+	case a.GetLastIndex() != b.GetLastIndex():
+		return a.GetLastIndex() > b.GetLastIndex()
+	case a.GetSlowApply() != b.GetSlowApply():
+		return b.GetSlowApply()
+	}
+	return preferred
 }
 
 // LeaderOpinion returns the opinion of the local replica on the shard's leader. A replica that should not
@@ -150,7 +167,7 @@ func (local *Local) LeaderOpinion(replica uint64) *wire.CanvassReply {
 		return &wire.CanvassReply{}
 	}
 	v, c := rep.View(), local.raft.Contact(local.ID)
-	reply := &wire.CanvassReply{Term: v.Term, LastIndex: local.raft.LastIndex(local.ID, rep.ID)}
+	reply := &wire.CanvassReply{Term: v.Term, LastIndex: local.raft.LastIndex(local.ID, rep.ID), SlowApply: rep.appliesSlowly()}
 	switch {
 	case v.Self || c.Leader != 0 && !rep.lost(c):
 		reply.Opinion = wire.CanvassReply_LEADER_ALIVE

@@ -18,7 +18,7 @@ func (s *Set) Succeed(notices []*wire.ReleaseNotice) *wire.SucceedReply {
 	var accepted []*wire.ReleaseNotice
 	for _, n := range notices {
 		rep := s.replicaOf(uint64(n.GetShard()))
-		if rep.mayOwn(n.GetReplica()) && rep.Machine().LastClaim().Token == fsm.Token(n.GetToken()) {
+		if rep.mayOwn(n.GetReplica()) && !rep.applyHangs() && rep.Machine().LastClaim().Token == fsm.Token(n.GetToken()) {
 			rep.endedToken.Store(n.GetToken())
 			accepted = append(accepted, n)
 			reply.Accepted = append(reply.Accepted, n.GetShard())

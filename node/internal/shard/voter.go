@@ -2,10 +2,10 @@ package shard
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/shard/expiry"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -14,21 +14,33 @@ import (
 type sessionVoter struct {
 	promises       *expiry.Promises
 	readingMembers atomic.Bool
-	outages        expiry.Outages
+	outages        *expiry.Outages
 }
 
 // Promise renews sessions at the local replica. It returns no answers if there is none, and no voter if
-// the promises do not count toward a majority.
-func (local *Local) Promise(refs []*wire.SessionRef) ([]wire.RenewReply_Answer, *wire.VoterState) {
+// the promises do not count toward a majority. readsGrants says whether the holder will read GrantLists.
+func (local *Local) Promise(refs []*wire.SessionRef, readsGrants bool) ([]wire.RenewReply_Answer, *wire.VoterState) {
 	rep := local.Replica()
 	if rep == nil {
 		return nil, nil
 	}
 	answers, voter := rep.promises.Renew(refs, rep.priorChange())
+	if !readsGrants {
+		rep.promises.RefuseUninformed(refs, answers)
+	}
 	if o := local.Owned(); o != nil {
 		o.Timers.Promised(refs, answers)
 	}
 	return answers, voter
+}
+
+// GrantLists returns the lists that must accompany the local replica's answers to a renewal.
+func (local *Local) GrantLists(refs []*wire.SessionRef) []*wire.GrantList {
+	rep := local.Replica()
+	if rep == nil {
+		return nil
+	}
+	return rep.promises.GrantLists(refs)
 }
 
 // Silence tells an owner how long the local replica's promises last.
@@ -66,9 +78,20 @@ func (rep *Replica) priorChange() uint64 { return rep.raft.PriorChange(rep.local
 
 func (rep *Replica) committed() uint64 { return rep.raft.Position(rep.local.ID, rep.ID).Committed }
 
+// noteCommitted passes the commit index to the promises, and reports whether the replica has one yet.
+func (rep *Replica) noteCommitted() bool {
+	index := rep.committed()
+	if index != 0 {
+		rep.promises.SawCommitted(index)
+	}
+	return index != 0
+}
+
 // noteLeader records that the replica has a leader, and reads the membership if it may have changed.
 func (rep *Replica) noteLeader(now time.Duration) {
-	rep.outages.Led(now, max(rep.rt.Config.ElectionTimeout, rep.rt.Timing().Failover))
+	if m := rep.Machine(); m != nil && m.LastClaim().Term == rep.View().Term {
+		rep.outages.SawOwner(now, max(rep.rt.Config.ElectionTimeout, rep.rt.Timing().Failover))
+	}
 	if rep.promises.NeedsMembers(rep.raft.LastChange(rep.local.ID, rep.ID)) && rep.readingMembers.CompareAndSwap(false, true) {
 		rep.rt.Tasks.Go(rep.readMembers) // Stops within an attempt's timeout.
 	}
@@ -76,10 +99,8 @@ func (rep *Replica) noteLeader(now time.Duration) {
 
 func (rep *Replica) readMembers() {
 	// The next read may begin before this one times out, because a new leader drops reads silently.
-	admitNext := sync.OnceFunc(func() { rep.readingMembers.Store(false) })
+	admitNext := syncx.ReleaseBy(rep.rt.Allow(rep.pollInterval()), func() { rep.readingMembers.Store(false) })
 	defer admitNext()
-	overdue := time.AfterFunc(rep.rt.Allow(rep.pollInterval()), admitNext)
-	defer overdue.Stop()
 	committed := rep.committed()
 	m, err := rep.raft.Members(rep.rt.Ctx, rep.local.ID, rep.rt.AttemptTimeout())
 	if err != nil {

@@ -136,7 +136,8 @@ type CanvassReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Opinion       CanvassReply_Opinion   `protobuf:"varint,1,opt,name=opinion,proto3,enum=oarlock.wire.v1.CanvassReply_Opinion" json:"opinion,omitempty"`
 	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	LastIndex     uint64                 `protobuf:"varint,3,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"` // of the voter's log
+	LastIndex     uint64                 `protobuf:"varint,3,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`   // of the voter's log
+	SlowApply     bool                   `protobuf:"varint,100,opt,name=slow_apply,json=slowApply,proto3" json:"slow_apply,omitempty"` // the voter's state machine is held up, so it could not own the shard now
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -190,6 +191,13 @@ func (x *CanvassReply) GetLastIndex() uint64 {
 		return x.LastIndex
 	}
 	return 0
+}
+
+func (x *CanvassReply) GetSlowApply() bool {
+	if x != nil {
+		return x.SlowApply
+	}
+	return false
 }
 
 // SucceedRequest hands shards to the receiver, which campaigns for them.
@@ -471,12 +479,14 @@ const file_node_internal_wire_failover_proto_rawDesc = "" +
 	"\x0eCanvassRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\rR\x05shard\x12\x18\n" +
-	"\areplica\x18\x03 \x01(\x04R\areplica\"\xbd\x01\n" +
+	"\areplica\x18\x03 \x01(\x04R\areplica\"\xdc\x01\n" +
 	"\fCanvassReply\x12?\n" +
 	"\aopinion\x18\x01 \x01(\x0e2%.oarlock.wire.v1.CanvassReply.OpinionR\aopinion\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
 	"\n" +
-	"last_index\x18\x03 \x01(\x04R\tlastIndex\"9\n" +
+	"last_index\x18\x03 \x01(\x04R\tlastIndex\x12\x1d\n" +
+	"\n" +
+	"slow_apply\x18d \x01(\bR\tslowApply\"9\n" +
 	"\aOpinion\x12\v\n" +
 	"\aABSTAIN\x10\x00\x12\x10\n" +
 	"\fLEADER_ALIVE\x10\x01\x12\x0f\n" +

@@ -85,22 +85,25 @@ func (Outcome) EnumDescriptor() ([]byte, []int) {
 type RenewRequest_Kind int32
 
 const (
-	RenewRequest_AT_OWNER  RenewRequest_Kind = 0
-	RenewRequest_AT_VOTER  RenewRequest_Kind = 1 // the receiver makes its own promises
-	RenewRequest_DELEGATED RenewRequest_Kind = 2 // the receiver asks the voters on the holder's behalf
+	RenewRequest_AT_OWNER              RenewRequest_Kind = 0
+	RenewRequest_AT_VOTER              RenewRequest_Kind = 1   // the receiver makes its own promises
+	RenewRequest_DELEGATED             RenewRequest_Kind = 2   // the receiver asks the voters on the holder's behalf; sent by 0.5.0
+	RenewRequest_DELEGATED_WITH_GRANTS RenewRequest_Kind = 100 // likewise, but refused by 0.5.0, which would drop the voters' grant lists
 )
 
 // Enum value maps for RenewRequest_Kind.
 var (
 	RenewRequest_Kind_name = map[int32]string{
-		0: "AT_OWNER",
-		1: "AT_VOTER",
-		2: "DELEGATED",
+		0:   "AT_OWNER",
+		1:   "AT_VOTER",
+		2:   "DELEGATED",
+		100: "DELEGATED_WITH_GRANTS",
 	}
 	RenewRequest_Kind_value = map[string]int32{
-		"AT_OWNER":  0,
-		"AT_VOTER":  1,
-		"DELEGATED": 2,
+		"AT_OWNER":              0,
+		"AT_VOTER":              1,
+		"DELEGATED":             2,
+		"DELEGATED_WITH_GRANTS": 100,
 	}
 )
 
@@ -195,7 +198,7 @@ func (x RenewReply_Answer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RenewReply_Answer.Descriptor instead.
 func (RenewReply_Answer) EnumDescriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{34, 0}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{35, 0}
 }
 
 // Header opens every request. A request from a foreign cluster, or in a format version the receiver does not speak, is refused.
@@ -280,7 +283,7 @@ type OwnerRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Shard  uint32                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
-	Relay  bool                   `protobuf:"varint,3,opt,name=relay,proto3" json:"relay,omitempty"` // a node that is not the owner may pass it on, once
+	Relay  bool                   `protobuf:"varint,3,opt,name=relay,proto3" json:"relay,omitempty"` // a node that is not the owner may pass it on
 	// Types that are valid to be assigned to Ask:
 	//
 	//	*OwnerRequest_Op
@@ -298,6 +301,7 @@ type OwnerRequest struct {
 	Ask           isOwnerRequest_Ask `protobuf_oneof:"ask"`
 	Seen          uint64             `protobuf:"varint,16,opt,name=seen,proto3" json:"seen,omitempty"`                               // the answer is not to be from before this revision: a watch of the asker has told of it, or the user named it, and there may be none such yet
 	AsksVoters    bool               `protobuf:"varint,20,opt,name=asks_voters,json=asksVoters,proto3" json:"asks_voters,omitempty"` // with OpenSession: the holder can renew the session at the voters
+	LastRelay     bool               `protobuf:"varint,100,opt,name=last_relay,json=lastRelay,proto3" json:"last_relay,omitempty"`   // with relay: the receiver may pass it only to the owner, as 0.5.0 always does
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -478,6 +482,13 @@ func (x *OwnerRequest) GetSeen() uint64 {
 func (x *OwnerRequest) GetAsksVoters() bool {
 	if x != nil {
 		return x.AsksVoters
+	}
+	return false
+}
+
+func (x *OwnerRequest) GetLastRelay() bool {
+	if x != nil {
+		return x.LastRelay
 	}
 	return false
 }
@@ -2672,6 +2683,8 @@ type RenewRequest struct {
 	Relay         bool                   `protobuf:"varint,3,opt,name=relay,proto3" json:"relay,omitempty"`
 	Sessions      []*SessionRef          `protobuf:"bytes,2,rep,name=sessions,proto3" json:"sessions,omitempty"`
 	Kind          RenewRequest_Kind      `protobuf:"varint,4,opt,name=kind,proto3,enum=oarlock.wire.v1.RenewRequest_Kind" json:"kind,omitempty"`
+	LastRelay     bool                   `protobuf:"varint,100,opt,name=last_relay,json=lastRelay,proto3" json:"last_relay,omitempty"`       // as in OwnerRequest
+	ReadsGrants   bool                   `protobuf:"varint,101,opt,name=reads_grants,json=readsGrants,proto3" json:"reads_grants,omitempty"` // the grant lists in the reply reach a holder that reads them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2734,13 +2747,28 @@ func (x *RenewRequest) GetKind() RenewRequest_Kind {
 	return RenewRequest_AT_OWNER
 }
 
+func (x *RenewRequest) GetLastRelay() bool {
+	if x != nil {
+		return x.LastRelay
+	}
+	return false
+}
+
+func (x *RenewRequest) GetReadsGrants() bool {
+	if x != nil {
+		return x.ReadsGrants
+	}
+	return false
+}
+
 type SessionRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	Session       uint64                 `protobuf:"varint,2,opt,name=session,proto3" json:"session,omitempty"`
-	Ttl           int64                  `protobuf:"varint,3,opt,name=ttl,proto3" json:"ttl,omitempty"`                                 // nanoseconds that the holder asks for; none: the TTL is fixed
-	AsksVoters    bool                   `protobuf:"varint,4,opt,name=asks_voters,json=asksVoters,proto3" json:"asks_voters,omitempty"` // with AT_OWNER: the holder can renew the session at the voters
-	Heard         uint64                 `protobuf:"varint,5,opt,name=heard,proto3" json:"heard,omitempty"`                             // with asks_voters: the log may shorten the TTL while this is the session's Heard token
+	Ttl           int64                  `protobuf:"varint,3,opt,name=ttl,proto3" json:"ttl,omitempty"`                                   // nanoseconds that the holder asks for; none: the TTL is fixed
+	AsksVoters    bool                   `protobuf:"varint,4,opt,name=asks_voters,json=asksVoters,proto3" json:"asks_voters,omitempty"`   // with AT_OWNER: the holder can renew the session at the voters
+	Heard         uint64                 `protobuf:"varint,5,opt,name=heard,proto3" json:"heard,omitempty"`                               // with asks_voters: the log may shorten the TTL while this is the session's Heard token
+	GrantsRead    uint64                 `protobuf:"varint,100,opt,name=grants_read,json=grantsRead,proto3" json:"grants_read,omitempty"` // the index of the newest GrantList that the holder has read
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2810,19 +2838,104 @@ func (x *SessionRef) GetHeard() uint64 {
 	return 0
 }
 
+func (x *SessionRef) GetGrantsRead() uint64 {
+	if x != nil {
+		return x.GrantsRead
+	}
+	return 0
+}
+
+// GrantList says that a session's grants up to last_token have ended, unless they are in held.
+type GrantList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	Session       uint64                 `protobuf:"varint,2,opt,name=session,proto3" json:"session,omitempty"`
+	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"` // the list shows every forced release up to this index of the log
+	LastToken     uint64                 `protobuf:"varint,4,opt,name=last_token,json=lastToken,proto3" json:"last_token,omitempty"`
+	Held          []uint64               `protobuf:"varint,5,rep,packed,name=held,proto3" json:"held,omitempty"` // sorted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GrantList) Reset() {
+	*x = GrantList{}
+	mi := &file_node_internal_wire_wire_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GrantList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GrantList) ProtoMessage() {}
+
+func (x *GrantList) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_wire_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GrantList.ProtoReflect.Descriptor instead.
+func (*GrantList) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *GrantList) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *GrantList) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *GrantList) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *GrantList) GetLastToken() uint64 {
+	if x != nil {
+		return x.LastToken
+	}
+	return 0
+}
+
+func (x *GrantList) GetHeld() []uint64 {
+	if x != nil {
+		return x.Held
+	}
+	return nil
+}
+
 type RenewReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Answers       []RenewReply_Answer    `protobuf:"varint,1,rep,packed,name=answers,proto3,enum=oarlock.wire.v1.RenewReply_Answer" json:"answers,omitempty"` // in the order of the request
 	Hints         []string               `protobuf:"bytes,2,rep,name=hints,proto3" json:"hints,omitempty"`                                                    // likewise; the hint of a shard's last session stands for all of them
 	Voters        []*VoterState          `protobuf:"bytes,3,rep,name=voters,proto3" json:"voters,omitempty"`                                                  // with AT_VOTER: for each shard whose promises count
 	Logged        []*SessionRef          `protobuf:"bytes,4,rep,name=logged,proto3" json:"logged,omitempty"`                                                  // with AT_OWNER: the state in the log of sessions that the voters now keep alive
+	Grants        []*GrantList           `protobuf:"bytes,100,rep,name=grants,proto3" json:"grants,omitempty"`                                                // the holder must read these before it trusts the answers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RenewReply) Reset() {
 	*x = RenewReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[34]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2834,7 +2947,7 @@ func (x *RenewReply) String() string {
 func (*RenewReply) ProtoMessage() {}
 
 func (x *RenewReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[34]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2847,7 +2960,7 @@ func (x *RenewReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReply.ProtoReflect.Descriptor instead.
 func (*RenewReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{34}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RenewReply) GetAnswers() []RenewReply_Answer {
@@ -2878,6 +2991,13 @@ func (x *RenewReply) GetLogged() []*SessionRef {
 	return nil
 }
 
+func (x *RenewReply) GetGrants() []*GrantList {
+	if x != nil {
+		return x.Grants
+	}
+	return nil
+}
+
 // VoterState names a voter and the membership under which it answers.
 type VoterState struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2891,7 +3011,7 @@ type VoterState struct {
 
 func (x *VoterState) Reset() {
 	*x = VoterState{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[35]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2903,7 +3023,7 @@ func (x *VoterState) String() string {
 func (*VoterState) ProtoMessage() {}
 
 func (x *VoterState) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[35]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2916,7 +3036,7 @@ func (x *VoterState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoterState.ProtoReflect.Descriptor instead.
 func (*VoterState) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{35}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *VoterState) GetShard() uint32 {
@@ -2959,7 +3079,7 @@ type SilenceRequest struct {
 
 func (x *SilenceRequest) Reset() {
 	*x = SilenceRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2971,7 +3091,7 @@ func (x *SilenceRequest) String() string {
 func (*SilenceRequest) ProtoMessage() {}
 
 func (x *SilenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2984,7 +3104,7 @@ func (x *SilenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SilenceRequest.ProtoReflect.Descriptor instead.
 func (*SilenceRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{36}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SilenceRequest) GetHeader() *Header {
@@ -3020,7 +3140,7 @@ type SilenceReply struct {
 
 func (x *SilenceReply) Reset() {
 	*x = SilenceReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3032,7 +3152,7 @@ func (x *SilenceReply) String() string {
 func (*SilenceReply) ProtoMessage() {}
 
 func (x *SilenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3045,7 +3165,7 @@ func (x *SilenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SilenceReply.ProtoReflect.Descriptor instead.
 func (*SilenceReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{37}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SilenceReply) GetVoter() *VoterState {
@@ -3089,7 +3209,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3101,7 +3221,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3114,7 +3234,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{38}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *FollowRequest) GetHeader() *Header {
@@ -3157,7 +3277,7 @@ type FollowReply struct {
 
 func (x *FollowReply) Reset() {
 	*x = FollowReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3169,7 +3289,7 @@ func (x *FollowReply) String() string {
 func (*FollowReply) ProtoMessage() {}
 
 func (x *FollowReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3182,7 +3302,7 @@ func (x *FollowReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowReply.ProtoReflect.Descriptor instead.
 func (*FollowReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{39}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *FollowReply) GetOutcome() Outcome {
@@ -3230,7 +3350,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3242,7 +3362,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3255,7 +3375,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{40}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ChangesRequest) GetHeader() *Header {
@@ -3324,7 +3444,7 @@ type ChangesReply struct {
 
 func (x *ChangesReply) Reset() {
 	*x = ChangesReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3336,7 +3456,7 @@ func (x *ChangesReply) String() string {
 func (*ChangesReply) ProtoMessage() {}
 
 func (x *ChangesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3349,7 +3469,7 @@ func (x *ChangesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesReply.ProtoReflect.Descriptor instead.
 func (*ChangesReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{41}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ChangesReply) GetOutcome() Outcome {
@@ -3385,7 +3505,7 @@ type Plan struct {
 
 func (x *Plan) Reset() {
 	*x = Plan{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3397,7 +3517,7 @@ func (x *Plan) String() string {
 func (*Plan) ProtoMessage() {}
 
 func (x *Plan) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3410,7 +3530,7 @@ func (x *Plan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Plan.ProtoReflect.Descriptor instead.
 func (*Plan) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{42}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Plan) GetId() string {
@@ -3497,7 +3617,7 @@ type Restored struct {
 
 func (x *Restored) Reset() {
 	*x = Restored{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3509,7 +3629,7 @@ func (x *Restored) String() string {
 func (*Restored) ProtoMessage() {}
 
 func (x *Restored) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3522,7 +3642,7 @@ func (x *Restored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restored.ProtoReflect.Descriptor instead.
 func (*Restored) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{43}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Restored) GetFromCluster() string {
@@ -3575,7 +3695,7 @@ type ReplicaSet struct {
 
 func (x *ReplicaSet) Reset() {
 	*x = ReplicaSet{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3587,7 +3707,7 @@ func (x *ReplicaSet) String() string {
 func (*ReplicaSet) ProtoMessage() {}
 
 func (x *ReplicaSet) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3600,7 +3720,7 @@ func (x *ReplicaSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaSet.ProtoReflect.Descriptor instead.
 func (*ReplicaSet) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{44}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ReplicaSet) GetReplicas() []*Replica {
@@ -3658,7 +3778,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3670,7 +3790,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3683,7 +3803,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{45}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Recovery) GetBase() uint64 {
@@ -3724,7 +3844,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3736,7 +3856,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3749,7 +3869,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{46}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -3777,7 +3897,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3789,7 +3909,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3802,7 +3922,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{47}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *PlanRequest) GetHeader() *Header {
@@ -3831,7 +3951,7 @@ type PlanReply struct {
 
 func (x *PlanReply) Reset() {
 	*x = PlanReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3843,7 +3963,7 @@ func (x *PlanReply) String() string {
 func (*PlanReply) ProtoMessage() {}
 
 func (x *PlanReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3856,7 +3976,7 @@ func (x *PlanReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanReply.ProtoReflect.Descriptor instead.
 func (*PlanReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{48}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PlanReply) GetStored() bool {
@@ -3898,7 +4018,7 @@ type ClusterRequest struct {
 
 func (x *ClusterRequest) Reset() {
 	*x = ClusterRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3910,7 +4030,7 @@ func (x *ClusterRequest) String() string {
 func (*ClusterRequest) ProtoMessage() {}
 
 func (x *ClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3923,7 +4043,7 @@ func (x *ClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterRequest.ProtoReflect.Descriptor instead.
 func (*ClusterRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{49}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ClusterRequest) GetHeader() *Header {
@@ -3949,7 +4069,7 @@ type ClusterReply struct {
 
 func (x *ClusterReply) Reset() {
 	*x = ClusterReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[50]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3961,7 +4081,7 @@ func (x *ClusterReply) String() string {
 func (*ClusterReply) ProtoMessage() {}
 
 func (x *ClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[50]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3974,7 +4094,7 @@ func (x *ClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterReply.ProtoReflect.Descriptor instead.
 func (*ClusterReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{50}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ClusterReply) GetPlan() *Plan {
@@ -3994,7 +4114,7 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\rR\aversion\x12 \n" +
 	"\vincarnation\x18\x04 \x01(\x04R\vincarnation\x12\x14\n" +
-	"\x05nonce\x18\x05 \x01(\x06R\x05nonce\"\xa5\x06\n" +
+	"\x05nonce\x18\x05 \x01(\x06R\x05nonce\"\xc4\x06\n" +
 	"\fOwnerRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\rR\x05shard\x12\x14\n" +
@@ -4015,7 +4135,9 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\apreview\x18\x0f \x01(\v2\x18.oarlock.wire.v1.PreviewH\x00R\apreview\x12\x12\n" +
 	"\x04seen\x18\x10 \x01(\x04R\x04seen\x12\x1f\n" +
 	"\vasks_voters\x18\x14 \x01(\bR\n" +
-	"asksVotersB\x05\n" +
+	"asksVoters\x12\x1d\n" +
+	"\n" +
+	"last_relay\x18d \x01(\bR\tlastRelayB\x05\n" +
 	"\x03ask\"\xde\x05\n" +
 	"\n" +
 	"OwnerReply\x122\n" +
@@ -4167,16 +4289,20 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\v2\x13.oarlock.fsm.v1.JobR\x03job\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x18\n" +
-	"\awaiters\x18\x04 \x01(\rR\awaiters\"\xf9\x01\n" +
+	"\awaiters\x18\x04 \x01(\rR\awaiters\"\xd6\x02\n" +
 	"\fRenewRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05relay\x18\x03 \x01(\bR\x05relay\x127\n" +
 	"\bsessions\x18\x02 \x03(\v2\x1b.oarlock.wire.v1.SessionRefR\bsessions\x126\n" +
-	"\x04kind\x18\x04 \x01(\x0e2\".oarlock.wire.v1.RenewRequest.KindR\x04kind\"1\n" +
+	"\x04kind\x18\x04 \x01(\x0e2\".oarlock.wire.v1.RenewRequest.KindR\x04kind\x12\x1d\n" +
+	"\n" +
+	"last_relay\x18d \x01(\bR\tlastRelay\x12!\n" +
+	"\freads_grants\x18e \x01(\bR\vreadsGrants\"L\n" +
 	"\x04Kind\x12\f\n" +
 	"\bAT_OWNER\x10\x00\x12\f\n" +
 	"\bAT_VOTER\x10\x01\x12\r\n" +
-	"\tDELEGATED\x10\x02\"\x85\x01\n" +
+	"\tDELEGATED\x10\x02\x12\x19\n" +
+	"\x15DELEGATED_WITH_GRANTS\x10d\"\xa6\x01\n" +
 	"\n" +
 	"SessionRef\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
@@ -4184,13 +4310,23 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\x12\x1f\n" +
 	"\vasks_voters\x18\x04 \x01(\bR\n" +
 	"asksVoters\x12\x14\n" +
-	"\x05heard\x18\x05 \x01(\x04R\x05heard\"\xd0\x02\n" +
+	"\x05heard\x18\x05 \x01(\x04R\x05heard\x12\x1f\n" +
+	"\vgrants_read\x18d \x01(\x04R\n" +
+	"grantsRead\"\x84\x01\n" +
+	"\tGrantList\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
+	"\asession\x18\x02 \x01(\x04R\asession\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x1d\n" +
+	"\n" +
+	"last_token\x18\x04 \x01(\x04R\tlastToken\x12\x12\n" +
+	"\x04held\x18\x05 \x03(\x04R\x04held\"\x84\x03\n" +
 	"\n" +
 	"RenewReply\x12<\n" +
 	"\aanswers\x18\x01 \x03(\x0e2\".oarlock.wire.v1.RenewReply.AnswerR\aanswers\x12\x14\n" +
 	"\x05hints\x18\x02 \x03(\tR\x05hints\x123\n" +
 	"\x06voters\x18\x03 \x03(\v2\x1b.oarlock.wire.v1.VoterStateR\x06voters\x123\n" +
-	"\x06logged\x18\x04 \x03(\v2\x1b.oarlock.wire.v1.SessionRefR\x06logged\"\x83\x01\n" +
+	"\x06logged\x18\x04 \x03(\v2\x1b.oarlock.wire.v1.SessionRefR\x06logged\x122\n" +
+	"\x06grants\x18d \x03(\v2\x1a.oarlock.wire.v1.GrantListR\x06grants\"\x83\x01\n" +
 	"\x06Answer\x12\x16\n" +
 	"\x12ANSWER_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aRENEWED\x10\x01\x12\b\n" +
@@ -4311,7 +4447,7 @@ func file_node_internal_wire_wire_proto_rawDescGZIP() []byte {
 }
 
 var file_node_internal_wire_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_node_internal_wire_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_node_internal_wire_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_node_internal_wire_wire_proto_goTypes = []any{
 	(Outcome)(0),           // 0: oarlock.wire.v1.Outcome
 	(RenewRequest_Kind)(0), // 1: oarlock.wire.v1.RenewRequest.Kind
@@ -4350,31 +4486,32 @@ var file_node_internal_wire_wire_proto_goTypes = []any{
 	(*JobInfo)(nil),        // 34: oarlock.wire.v1.JobInfo
 	(*RenewRequest)(nil),   // 35: oarlock.wire.v1.RenewRequest
 	(*SessionRef)(nil),     // 36: oarlock.wire.v1.SessionRef
-	(*RenewReply)(nil),     // 37: oarlock.wire.v1.RenewReply
-	(*VoterState)(nil),     // 38: oarlock.wire.v1.VoterState
-	(*SilenceRequest)(nil), // 39: oarlock.wire.v1.SilenceRequest
-	(*SilenceReply)(nil),   // 40: oarlock.wire.v1.SilenceReply
-	(*FollowRequest)(nil),  // 41: oarlock.wire.v1.FollowRequest
-	(*FollowReply)(nil),    // 42: oarlock.wire.v1.FollowReply
-	(*ChangesRequest)(nil), // 43: oarlock.wire.v1.ChangesRequest
-	(*ChangesReply)(nil),   // 44: oarlock.wire.v1.ChangesReply
-	(*Plan)(nil),           // 45: oarlock.wire.v1.Plan
-	(*Restored)(nil),       // 46: oarlock.wire.v1.Restored
-	(*ReplicaSet)(nil),     // 47: oarlock.wire.v1.ReplicaSet
-	(*Recovery)(nil),       // 48: oarlock.wire.v1.Recovery
-	(*Replica)(nil),        // 49: oarlock.wire.v1.Replica
-	(*PlanRequest)(nil),    // 50: oarlock.wire.v1.PlanRequest
-	(*PlanReply)(nil),      // 51: oarlock.wire.v1.PlanReply
-	(*ClusterRequest)(nil), // 52: oarlock.wire.v1.ClusterRequest
-	(*ClusterReply)(nil),   // 53: oarlock.wire.v1.ClusterReply
-	(*fsmpb.Op)(nil),       // 54: oarlock.fsm.v1.Op
-	(*fsmpb.Result)(nil),   // 55: oarlock.fsm.v1.Result
-	(*fsmpb.Record)(nil),   // 56: oarlock.fsm.v1.Record
-	(*fsmpb.Job)(nil),      // 57: oarlock.fsm.v1.Job
+	(*GrantList)(nil),      // 37: oarlock.wire.v1.GrantList
+	(*RenewReply)(nil),     // 38: oarlock.wire.v1.RenewReply
+	(*VoterState)(nil),     // 39: oarlock.wire.v1.VoterState
+	(*SilenceRequest)(nil), // 40: oarlock.wire.v1.SilenceRequest
+	(*SilenceReply)(nil),   // 41: oarlock.wire.v1.SilenceReply
+	(*FollowRequest)(nil),  // 42: oarlock.wire.v1.FollowRequest
+	(*FollowReply)(nil),    // 43: oarlock.wire.v1.FollowReply
+	(*ChangesRequest)(nil), // 44: oarlock.wire.v1.ChangesRequest
+	(*ChangesReply)(nil),   // 45: oarlock.wire.v1.ChangesReply
+	(*Plan)(nil),           // 46: oarlock.wire.v1.Plan
+	(*Restored)(nil),       // 47: oarlock.wire.v1.Restored
+	(*ReplicaSet)(nil),     // 48: oarlock.wire.v1.ReplicaSet
+	(*Recovery)(nil),       // 49: oarlock.wire.v1.Recovery
+	(*Replica)(nil),        // 50: oarlock.wire.v1.Replica
+	(*PlanRequest)(nil),    // 51: oarlock.wire.v1.PlanRequest
+	(*PlanReply)(nil),      // 52: oarlock.wire.v1.PlanReply
+	(*ClusterRequest)(nil), // 53: oarlock.wire.v1.ClusterRequest
+	(*ClusterReply)(nil),   // 54: oarlock.wire.v1.ClusterReply
+	(*fsmpb.Op)(nil),       // 55: oarlock.fsm.v1.Op
+	(*fsmpb.Result)(nil),   // 56: oarlock.fsm.v1.Result
+	(*fsmpb.Record)(nil),   // 57: oarlock.fsm.v1.Record
+	(*fsmpb.Job)(nil),      // 58: oarlock.fsm.v1.Job
 }
 var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	3,  // 0: oarlock.wire.v1.OwnerRequest.header:type_name -> oarlock.wire.v1.Header
-	54, // 1: oarlock.wire.v1.OwnerRequest.op:type_name -> oarlock.fsm.v1.Op
+	55, // 1: oarlock.wire.v1.OwnerRequest.op:type_name -> oarlock.fsm.v1.Op
 	8,  // 2: oarlock.wire.v1.OwnerRequest.await:type_name -> oarlock.wire.v1.Await
 	9,  // 3: oarlock.wire.v1.OwnerRequest.read:type_name -> oarlock.wire.v1.Read
 	16, // 4: oarlock.wire.v1.OwnerRequest.identify:type_name -> oarlock.wire.v1.Identify
@@ -4387,7 +4524,7 @@ var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	18, // 11: oarlock.wire.v1.OwnerRequest.belongs:type_name -> oarlock.wire.v1.Belongs
 	20, // 12: oarlock.wire.v1.OwnerRequest.preview:type_name -> oarlock.wire.v1.Preview
 	0,  // 13: oarlock.wire.v1.OwnerReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	55, // 14: oarlock.wire.v1.OwnerReply.result:type_name -> oarlock.fsm.v1.Result
+	56, // 14: oarlock.wire.v1.OwnerReply.result:type_name -> oarlock.fsm.v1.Result
 	10, // 15: oarlock.wire.v1.OwnerReply.read:type_name -> oarlock.wire.v1.ReadResult
 	17, // 16: oarlock.wire.v1.OwnerReply.identity:type_name -> oarlock.wire.v1.Identity
 	24, // 17: oarlock.wire.v1.OwnerReply.leader:type_name -> oarlock.wire.v1.Leader
@@ -4401,10 +4538,10 @@ var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	31, // 25: oarlock.wire.v1.OwnerReply.behind:type_name -> oarlock.wire.v1.LockParty
 	3,  // 26: oarlock.wire.v1.BatchRequest.header:type_name -> oarlock.wire.v1.Header
 	5,  // 27: oarlock.wire.v1.BatchReply.replies:type_name -> oarlock.wire.v1.OwnerReply
-	56, // 28: oarlock.wire.v1.ReadResult.record:type_name -> oarlock.fsm.v1.Record
-	56, // 29: oarlock.wire.v1.RecordsPage.records:type_name -> oarlock.fsm.v1.Record
-	56, // 30: oarlock.wire.v1.Change.record:type_name -> oarlock.fsm.v1.Record
-	56, // 31: oarlock.wire.v1.Change.prev:type_name -> oarlock.fsm.v1.Record
+	57, // 28: oarlock.wire.v1.ReadResult.record:type_name -> oarlock.fsm.v1.Record
+	57, // 29: oarlock.wire.v1.RecordsPage.records:type_name -> oarlock.fsm.v1.Record
+	57, // 30: oarlock.wire.v1.Change.record:type_name -> oarlock.fsm.v1.Record
+	57, // 31: oarlock.wire.v1.Change.prev:type_name -> oarlock.fsm.v1.Record
 	14, // 32: oarlock.wire.v1.ChangesPage.changes:type_name -> oarlock.wire.v1.Change
 	22, // 33: oarlock.wire.v1.Moves.moves:type_name -> oarlock.wire.v1.Move
 	8,  // 34: oarlock.wire.v1.Listen.only:type_name -> oarlock.wire.v1.Await
@@ -4413,37 +4550,38 @@ var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	31, // 37: oarlock.wire.v1.LockInfo.holders:type_name -> oarlock.wire.v1.LockParty
 	31, // 38: oarlock.wire.v1.LockInfo.waiters:type_name -> oarlock.wire.v1.LockParty
 	34, // 39: oarlock.wire.v1.JobsPage.jobs:type_name -> oarlock.wire.v1.JobInfo
-	57, // 40: oarlock.wire.v1.JobInfo.job:type_name -> oarlock.fsm.v1.Job
+	58, // 40: oarlock.wire.v1.JobInfo.job:type_name -> oarlock.fsm.v1.Job
 	3,  // 41: oarlock.wire.v1.RenewRequest.header:type_name -> oarlock.wire.v1.Header
 	36, // 42: oarlock.wire.v1.RenewRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
 	1,  // 43: oarlock.wire.v1.RenewRequest.kind:type_name -> oarlock.wire.v1.RenewRequest.Kind
 	2,  // 44: oarlock.wire.v1.RenewReply.answers:type_name -> oarlock.wire.v1.RenewReply.Answer
-	38, // 45: oarlock.wire.v1.RenewReply.voters:type_name -> oarlock.wire.v1.VoterState
+	39, // 45: oarlock.wire.v1.RenewReply.voters:type_name -> oarlock.wire.v1.VoterState
 	36, // 46: oarlock.wire.v1.RenewReply.logged:type_name -> oarlock.wire.v1.SessionRef
-	3,  // 47: oarlock.wire.v1.SilenceRequest.header:type_name -> oarlock.wire.v1.Header
-	36, // 48: oarlock.wire.v1.SilenceRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
-	38, // 49: oarlock.wire.v1.SilenceReply.voter:type_name -> oarlock.wire.v1.VoterState
-	3,  // 50: oarlock.wire.v1.FollowRequest.header:type_name -> oarlock.wire.v1.Header
-	0,  // 51: oarlock.wire.v1.FollowReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	3,  // 52: oarlock.wire.v1.ChangesRequest.header:type_name -> oarlock.wire.v1.Header
-	0,  // 53: oarlock.wire.v1.ChangesReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	15, // 54: oarlock.wire.v1.ChangesReply.page:type_name -> oarlock.wire.v1.ChangesPage
-	47, // 55: oarlock.wire.v1.Plan.sets:type_name -> oarlock.wire.v1.ReplicaSet
-	47, // 56: oarlock.wire.v1.Plan.layout:type_name -> oarlock.wire.v1.ReplicaSet
-	46, // 57: oarlock.wire.v1.Plan.restored:type_name -> oarlock.wire.v1.Restored
-	49, // 58: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
-	49, // 59: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
-	48, // 60: oarlock.wire.v1.ReplicaSet.recovery:type_name -> oarlock.wire.v1.Recovery
-	3,  // 61: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
-	45, // 62: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
-	45, // 63: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
-	3,  // 64: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
-	45, // 65: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
-	66, // [66:66] is the sub-list for method output_type
-	66, // [66:66] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	66, // [66:66] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	37, // 47: oarlock.wire.v1.RenewReply.grants:type_name -> oarlock.wire.v1.GrantList
+	3,  // 48: oarlock.wire.v1.SilenceRequest.header:type_name -> oarlock.wire.v1.Header
+	36, // 49: oarlock.wire.v1.SilenceRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
+	39, // 50: oarlock.wire.v1.SilenceReply.voter:type_name -> oarlock.wire.v1.VoterState
+	3,  // 51: oarlock.wire.v1.FollowRequest.header:type_name -> oarlock.wire.v1.Header
+	0,  // 52: oarlock.wire.v1.FollowReply.outcome:type_name -> oarlock.wire.v1.Outcome
+	3,  // 53: oarlock.wire.v1.ChangesRequest.header:type_name -> oarlock.wire.v1.Header
+	0,  // 54: oarlock.wire.v1.ChangesReply.outcome:type_name -> oarlock.wire.v1.Outcome
+	15, // 55: oarlock.wire.v1.ChangesReply.page:type_name -> oarlock.wire.v1.ChangesPage
+	48, // 56: oarlock.wire.v1.Plan.sets:type_name -> oarlock.wire.v1.ReplicaSet
+	48, // 57: oarlock.wire.v1.Plan.layout:type_name -> oarlock.wire.v1.ReplicaSet
+	47, // 58: oarlock.wire.v1.Plan.restored:type_name -> oarlock.wire.v1.Restored
+	50, // 59: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
+	50, // 60: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
+	49, // 61: oarlock.wire.v1.ReplicaSet.recovery:type_name -> oarlock.wire.v1.Recovery
+	3,  // 62: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
+	46, // 63: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
+	46, // 64: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
+	3,  // 65: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
+	46, // 66: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
+	67, // [67:67] is the sub-list for method output_type
+	67, // [67:67] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_node_internal_wire_wire_proto_init() }
@@ -4484,7 +4622,7 @@ func file_node_internal_wire_wire_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_internal_wire_wire_proto_rawDesc), len(file_node_internal_wire_wire_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   51,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -35,7 +35,7 @@ func (p *AdaptiveTimeout) Observe(err error, took time.Duration) {
 // sync, local or remote, are the last resort. Each attempt has the given timeout. The page may be
 // empty.
 func (f *Feed) Changes(ctx context.Context, q *wire.ChangesRequest, limit time.Duration) (*wire.ChangesPage, error) {
-	return f.changesVia(ctx, q, limit, f.router.Detour())
+	return f.changesVia(ctx, q, limit, f.router.Relay())
 }
 
 // changesVia is Changes. If relay is not empty, that node is asked first to relay q.
@@ -54,8 +54,8 @@ func (f *Feed) changesVia(ctx context.Context, q *wire.ChangesRequest, limit tim
 	if relay != "" {
 		sources = slices.Insert(sources, 0, relay)
 	}
-	for _, node := range sources {
-		q.Relay = node == relay
+	for i, node := range sources {
+		q.Relay = i == 0 && node == relay
 		reply := &wire.ChangesReply{}
 		actx, cancel := context.WithTimeout(ctx, limit)
 		failed := f.peers.Call(actx, node, wire.MethodChanges, q, reply)
@@ -130,24 +130,26 @@ func (f *Feed) Handle(ctx context.Context, q *wire.ChangesRequest) *wire.Changes
 }
 
 // changeSources returns the other nodes with a replica in the order in which to try them: the node
-// that answered last, nodes in this node's zone, the remaining live nodes, and finally nodes that
-// gossip does not report as alive.
+// that relays this node's calls, the node that answered last, nodes in this node's zone, the remaining
+// live nodes, and finally nodes that gossip does not report as alive.
 func (f *Feed) changeSources() []string {
-	ranks := make([][]string, 4)
-	last := f.lastSource.Load()
+	ranks := make([][]string, 5)
+	last, relay := f.lastSource.Load(), f.router.Relay()
 	for _, r := range f.local.Present() {
 		id := r.GetNode()
 		m, known := f.peers.Gossip.Member(id)
-		rank := 2
+		rank := 3
 		switch {
 		case id == f.rt.ID.Node:
 			continue
-		case !known || !f.peers.Alive(id):
-			rank = 3
-		case last != nil && *last == id:
+		case id == relay:
 			rank = 0
-		case m.Zone == f.rt.Config.Zone:
+		case !known || !f.peers.Alive(id):
+			rank = 4
+		case last != nil && *last == id:
 			rank = 1
+		case m.Zone == f.rt.Config.Zone:
+			rank = 2
 		}
 		ranks[rank] = append(ranks[rank], id)
 	}

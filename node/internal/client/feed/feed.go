@@ -234,7 +234,7 @@ func (f *Feed) pollRemote() {
 	changedAt := time.Now()
 	for !f.stopIfIdle() && ctx.Err() == nil {
 		start, stretch := time.Now(), f.rt.Timing().FeedPoll/feedPollWait
-		if f.router.Detour() != "" { // A relay allows each replica only half of the timeout.
+		if f.router.Relay() != "" { // A relay allows each replica only half of the timeout.
 			stretch = 1
 		}
 		page, err := f.Changes(ctx, &wire.ChangesRequest{From: from, Skip: skip, KeysOnly: true, Wait: int64(stretch * feedPollWait)}, f.rt.Allow(stretch*attempt.Limit))

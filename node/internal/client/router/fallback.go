@@ -39,7 +39,10 @@ func (r *Router) Detour() string {
 }
 
 // Unanswered reports that a node did not answer a request for this shard. It does not block.
-func (r *Router) Unanswered() { r.searchAfter(r.rt.Timing().Election / 5) }
+func (r *Router) Unanswered() {
+	r.searchAfter(r.rt.Timing().Election / 5)
+	r.findOwner(twoRelays)
+}
 
 // searchAfter starts a search, unless one is running or began less than gap ago.
 func (r *Router) searchAfter(gap time.Duration) {
@@ -96,7 +99,7 @@ func (r *Router) searchRoute() {
 	found := make(chan string, 1) // the first node that succeeds, or "" for a replica
 	ask := func(node string, relay bool) {
 		wg.Go(func() { // Stops when answered or when ctx ends.
-			q := &wire.OwnerRequest{Header: r.peers.Header(), Shard: uint32(r.Local.ID), Relay: relay, Ask: &wire.OwnerRequest_Identify{Identify: &wire.Identify{}}}
+			q := &wire.OwnerRequest{Header: r.peers.Header(), Shard: uint32(r.Local.ID), Relay: relay, LastRelay: relay, Ask: &wire.OwnerRequest_Identify{Identify: &wire.Identify{}}}
 			reply := &wire.OwnerReply{}
 			if r.peers.CallBriefly(ctx, node, wire.MethodOwner, q, reply) != nil || relay && reply.GetOutcome() != wire.Outcome_DONE {
 				return
@@ -171,45 +174,4 @@ func (s *Set) anyRelay() string {
 		}
 	}
 	return ""
-}
-
-// relay passes a peer's request to the likely owner through send, which reports whether the node
-// served it and which owner it named. relay returns the node that it tried last.
-//
-// A node with a replica knows the leader. Any other node has only a hint, which it may never use
-// for calls of its own, so it searches here and follows one redirection. Only a success changes the
-// hint, because a sick peer abandons requests that the owner would have served.
-func (r *Router) relay(ctx context.Context, send func(node string) (served bool, hint string)) (node string) {
-	for range 2 {
-		node = r.Likely()
-		guess := r.relayGuess.Load()
-		if guess != nil && *guess != r.rt.ID.Node && r.Local.Replica() == nil {
-			node = *guess
-		}
-		if node == r.rt.ID.Node {
-			break
-		}
-		served, hint := send(node)
-		if r.Local.Replica() != nil {
-			break
-		}
-		if served {
-			if guess != nil && r.relayGuess.CompareAndSwap(guess, nil) {
-				r.Local.SetHint(node)
-			}
-			break
-		}
-		next := hint
-		if hint == "" || hint == node {
-			present := r.Local.Present()
-			i := slices.IndexFunc(present, func(x *wire.Replica) bool { return x.GetNode() == node })
-			next = present[(i+1)%len(present)].GetNode()
-		}
-		r.relayGuess.Store(&next)
-		// Without an answer, the request may have been executed, and the peer must learn that.
-		if hint == "" || ctx.Err() != nil {
-			break
-		}
-	}
-	return node
 }

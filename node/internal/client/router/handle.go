@@ -19,9 +19,9 @@ func (r *Router) Handle(ctx context.Context, q *wire.OwnerRequest) *wire.OwnerRe
 		if !q.GetRelay() {
 			return notOwner(r.Likely())
 		}
-		q.Relay = false
 		reply := notOwner(r.rt.ID.Node)
-		owner := r.relay(ctx, func(node string) (served bool, hint string) {
+		owner := r.passOn(ctx, q.GetLastRelay(), func(node string, relay bool) (served bool, hint string) {
+			q.Relay, q.LastRelay = relay, relay
 			reply = r.sendTo(ctx, node, q)
 			return reply.GetOutcome() != wire.Outcome_NOT_OWNER && reply.GetOutcome() != wire.Outcome_UNKNOWN, reply.GetHint()
 		})

@@ -26,8 +26,11 @@ type Renewal struct {
 	Sessions []*wire.SessionRef
 	// Everyone asks all replicas instead of a bare majority.
 	Everyone bool
-	// Done is called once, with KEPT, GONE, RECALLED or BUSY for each session.
-	Done func([]wire.RenewReply_Answer)
+	// ReadsGrants says that the holder reads grant lists. It is the same for renewals that are sent together.
+	ReadsGrants bool
+	// Done is called once, with KEPT, GONE, RECALLED or BUSY for each session, and with the grant lists of all
+	// voters that have answered.
+	Done func(*wire.RenewReply)
 
 	mu      sync.Mutex // guards the fields below
 	pending int        // nodes that have not answered; 0 once Done was called
@@ -38,6 +41,7 @@ type voterReply struct {
 	node    string
 	voter   *wire.VoterState
 	answers []wire.RenewReply_Answer
+	grants  []*wire.GrantList // may include those of other renewals
 }
 
 // RenewAtVoters sends the renewals in the background. Renewals for the same node share a message.
@@ -92,13 +96,14 @@ func (s *Set) askVoter(node string, refs []*wire.SessionRef, renewals []*Renewal
 	ctx, cancel := context.WithTimeout(s.rt.Ctx, s.rt.Timing().PromiseTimeout())
 	defer cancel()
 	s.rt.Stats.Sessions.Sent.Add(1)
-	reply, err := s.Renew(ctx, node, &wire.RenewRequest{Kind: wire.RenewRequest_AT_VOTER, Sessions: refs})
+	q := &wire.RenewRequest{Kind: wire.RenewRequest_AT_VOTER, Sessions: refs, ReadsGrants: renewals[0].ReadsGrants}
+	reply, err := s.Renew(ctx, node, q)
 	if err != nil || len(reply.GetAnswers()) != len(refs) || len(reply.GetHints()) != len(refs) {
 		reply = &wire.RenewReply{Answers: make([]wire.RenewReply_Answer, len(refs)), Hints: make([]string, len(refs))}
 	}
 	end := 0
 	for _, x := range renewals {
-		part := voterReply{node: node, answers: reply.GetAnswers()[end:][:len(x.Sessions)]}
+		part := voterReply{node: node, answers: reply.GetAnswers()[end:][:len(x.Sessions)], grants: reply.GetGrants()}
 		end += len(x.Sessions)
 		for _, v := range reply.GetVoters() {
 			if uint64(v.GetShard()) == x.Router.Local.ID {
@@ -112,7 +117,7 @@ func (s *Set) askVoter(node string, refs []*wire.SessionRef, renewals []*Renewal
 			x.Router.Local.SetHint(leader)
 		}
 		if answers := x.count(part); answers != nil {
-			x.Done(answers)
+			x.Done(&wire.RenewReply{Answers: answers, Grants: x.grantLists()})
 		}
 	}
 }
@@ -149,6 +154,20 @@ func (x *Renewal) count(reply voterReply) []wire.RenewReply_Answer {
 	return answers
 }
 
+// grantLists returns the shard's lists from all replies that were counted.
+func (x *Renewal) grantLists() (lists []*wire.GrantList) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, r := range x.replies {
+		for _, list := range r.grants {
+			if uint64(list.GetShard()) == x.Router.Local.ID {
+				lists = append(lists, list)
+			}
+		}
+	}
+	return lists
+}
+
 func (x *Renewal) answerLocked(session int) wire.RenewReply_Answer {
 	promises, refusal := make([]owner.Answer, 0, 8), wire.RenewReply_BUSY
 	for _, r := range x.replies {
@@ -168,12 +187,15 @@ func (x *Renewal) answerLocked(session int) wire.RenewReply_Answer {
 }
 
 // renewForPeer asks the voters for a holder that reaches no majority itself.
-func (s *Set) renewForPeer(ctx context.Context, r *Router, refs []*wire.SessionRef) []wire.RenewReply_Answer {
-	done := make(chan []wire.RenewReply_Answer, 1)
-	s.RenewAtVoters(&Renewal{Router: r, Sessions: refs, Everyone: true, Done: func(a []wire.RenewReply_Answer) { done <- a }})
+func (s *Set) renewForPeer(ctx context.Context, r *Router, refs []*wire.SessionRef, readsGrants bool) *wire.RenewReply {
+	done := make(chan *wire.RenewReply, 1)
+	s.RenewAtVoters(&Renewal{
+		Router: r, Sessions: refs, Everyone: true, ReadsGrants: readsGrants,
+		Done: func(reply *wire.RenewReply) { done <- reply },
+	})
 	select {
-	case answers := <-done:
-		return answers
+	case reply := <-done:
+		return reply
 	case <-ctx.Done():
 		return nil
 	}

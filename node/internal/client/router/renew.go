@@ -33,7 +33,7 @@ func (s *Set) HandleRenew(ctx context.Context, q *wire.RenewRequest) *wire.Renew
 		byShard[ref.GetShard()] = append(byShard[ref.GetShard()], i)
 	}
 	var wg sync.WaitGroup
-	var mu sync.Mutex // guards reply.Logged
+	var mu sync.Mutex // guards reply
 	for shard, indexes := range byShard {
 		r := s.router(int(shard))
 		if r == nil {
@@ -43,55 +43,67 @@ func (s *Set) HandleRenew(ctx context.Context, q *wire.RenewRequest) *wire.Renew
 		for k, i := range indexes {
 			own[k] = refs[i]
 		}
-		fill := func(answers []wire.RenewReply_Answer, hint string) {
-			for k, a := range answers {
+		fill := func(part *wire.RenewReply, hint string) {
+			mu.Lock()
+			defer mu.Unlock()
+			for k, a := range part.GetAnswers() {
 				reply.Answers[indexes[k]] = a
 			}
 			reply.Hints[indexes[len(indexes)-1]] = hint
+			reply.Voters = append(reply.Voters, part.GetVoters()...)
+			reply.Logged = append(reply.Logged, part.GetLogged()...)
+			if q.GetReadsGrants() {
+				reply.Grants = append(reply.Grants, part.GetGrants()...)
+			}
 		}
 		switch q.GetKind() {
 		case wire.RenewRequest_AT_VOTER:
-			answers, voter := r.Local.Promise(own)
-			leader := ""
-			if voter != nil {
-				reply.Voters = append(reply.Voters, voter)
-				leader = r.Local.NodeOf(r.Local.Leader())
-			}
-			fill(answers, leader)
-		case wire.RenewRequest_DELEGATED:
-			wg.Go(func() { fill(s.renewForPeer(ctx, r, own), "") }) // Stops when the voters have answered.
+			fill(r.renewAsVoter(own, q.GetReadsGrants()))
+		case wire.RenewRequest_DELEGATED, wire.RenewRequest_DELEGATED_WITH_GRANTS:
+			// Stops when the voters have answered.
+			wg.Go(func() { fill(s.renewForPeer(ctx, r, own, q.GetReadsGrants()), "") })
 		case wire.RenewRequest_AT_OWNER:
 			// Stops when its entries are applied or abandoned, or its relayed call ends.
-			wg.Go(func() {
-				answers, logged, hint := s.renewShard(ctx, r, own, q.GetRelay())
-				fill(answers, hint)
-				mu.Lock()
-				defer mu.Unlock()
-				reply.Logged = append(reply.Logged, logged...)
-			})
+			wg.Go(func() { fill(r.renewAtOwner(ctx, own, q)) })
 		}
 	}
 	wg.Wait()
 	return reply
 }
 
-// renewShard renews sessions of the shard of r. It returns no answers if no owner was reached, and
-// in any case the node that appears to own the shard.
-func (s *Set) renewShard(ctx context.Context, r *Router, refs []*wire.SessionRef, relay bool) (answers []wire.RenewReply_Answer, logged []*wire.SessionRef, hint string) {
+// renewAsVoter makes the local replica's promises. If they count, it also returns the leader's node.
+func (r *Router) renewAsVoter(refs []*wire.SessionRef, readsGrants bool) (reply *wire.RenewReply, leader string) {
+	// The lists come first. Otherwise a replica that is removed in between would promise without them.
+	lists := r.Local.GrantLists(refs)
+	answers, voter := r.Local.Promise(refs, readsGrants)
+	reply = &wire.RenewReply{Answers: answers, Grants: lists}
+	if voter == nil {
+		return reply, ""
+	}
+	reply.Voters = []*wire.VoterState{voter}
+	return reply, r.Local.NodeOf(r.Local.Leader())
+}
+
+// renewAtOwner renews the shard's sessions among those of q. It returns a nil reply if no owner was
+// reached, and in any case the node that appears to own the shard.
+func (r *Router) renewAtOwner(ctx context.Context, refs []*wire.SessionRef, q *wire.RenewRequest) (reply *wire.RenewReply, hint string) {
 	if o := r.Local.Owned(); o != nil {
-		answers, logged = o.Timers.Renew(ctx, refs)
-		return answers, logged, s.rt.ID.Node
+		reply = &wire.RenewReply{Grants: r.Local.GrantLists(refs)}
+		reply.Answers, reply.Logged = o.Timers.Renew(ctx, refs)
+		return reply, r.rt.ID.Node
 	}
-	if !relay {
-		return nil, nil, r.Likely()
+	if !q.GetRelay() {
+		return nil, r.Likely()
 	}
-	hint = r.relay(ctx, func(node string) (served bool, hint string) {
-		reply, err := s.Renew(ctx, node, &wire.RenewRequest{Sessions: refs})
-		if err != nil || len(reply.GetAnswers()) != len(refs) || len(reply.GetHints()) != len(refs) {
+	hint = r.passOn(ctx, q.GetLastRelay(), func(node string, relay bool) (served bool, hint string) {
+		next := &wire.RenewRequest{Sessions: refs, Relay: relay, LastRelay: relay, ReadsGrants: q.GetReadsGrants()}
+		got, err := r.set.Renew(ctx, node, next)
+		if err != nil || len(got.GetAnswers()) != len(refs) || len(got.GetHints()) != len(refs) {
 			return false, ""
 		}
-		answers, logged = reply.GetAnswers(), reply.GetLogged()
-		return slices.ContainsFunc(answers, func(a wire.RenewReply_Answer) bool { return a != wire.RenewReply_NOT_OWNER }), reply.GetHints()[len(refs)-1]
+		reply = got
+		served = slices.ContainsFunc(got.GetAnswers(), func(a wire.RenewReply_Answer) bool { return a != wire.RenewReply_NOT_OWNER })
+		return served, got.GetHints()[len(refs)-1]
 	})
-	return answers, logged, hint
+	return reply, hint
 }

@@ -48,9 +48,14 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 	timeouts := 0             // number of attempts that timed out
 	pause := time.Duration(0) // The first hint is followed at once.
 	var silent []string       // the nodes that have not answered this request since one last did
+	relaysFound := uint64(0)  // by searches, when the last attempt began
 	for attempt := r.firstAttempt; ; attempt = r.attempt {
 		// All requests share the target. Others that a live node refuses would always move the target on
 		// before this request's turn. So after two silences, the request takes its own round of the nodes.
+		// A relay that a search has found meanwhile outweighs those silences.
+		if found := r.ownerSearch.found.Load(); found != relaysFound {
+			relaysFound, silent = found, nil
+		}
 		var avoid []string
 		if len(silent) > 1 {
 			avoid = silent
@@ -92,7 +97,7 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 				limit = r.rt.NextTimeout(limit)
 			}
 		}
-		if !callerGaveUp(ctx, q) {
+		if !callerGaveUp(ctx, q) && r.ownerSearch.found.Load() == relaysFound {
 			r.Missed(node, relay, reply.GetHint() != "")
 		}
 		if reply.GetHint() != "" {

@@ -112,7 +112,7 @@ func TestRouter_Target(t *testing.T) {
 	})
 }
 
-// A node relays only on request, for one hop, and never hides that a write may have been applied.
+// A node relays only on request, directly if it can, and never hides that a write may have been applied.
 func TestRouter_Handle_Relay(t *testing.T) {
 	for name, c := range map[string]struct {
 		relay bool

@@ -202,16 +202,8 @@ func (w *noticeListener) run() {
 
 // handleReply processes the reply to a poll. The set before holds the grants that were known when
 // the poll began, and gap says whether notices were missed.
-//
-// A grant that is being released may have ended through that very release. The release is still
-// waiting for its reply and needs the grant's dedicated session until then, so closing the session
-// is left to the release.
 func (w *noticeListener) handleReply(before map[fsm.Token]bool, reply *wire.Notices, gap bool) {
-	for _, g := range w.notifyHolders(before, reply, gap) {
-		if !g.dedicatedSession || !g.hold.Released() {
-			g.markRemovedAndClose()
-		}
-	}
+	forgetEnded(w.notifyHolders(before, reply, gap))
 }
 
 // notifyHolders notifies the holders and returns the grants that have ended.

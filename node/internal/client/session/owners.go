@@ -18,10 +18,11 @@ func (r *Renewer) send(ctx context.Context, to renewTarget, due []*Session) {
 	defer cancel()
 	refs, sent := r.ownerRefs(due, timing.SessionTTL)
 	r.rt.Stats.Sessions.Sent.Add(1)
-	reply, err := r.routers.Renew(ctx, to.node, &wire.RenewRequest{Relay: to.relay, Sessions: refs})
+	reply, err := r.routers.Renew(ctx, to.node, &wire.RenewRequest{Relay: to.relay, Sessions: refs, ReadsGrants: true})
 	if err != nil || len(reply.GetAnswers()) != len(due) {
 		reply = &wire.RenewReply{Answers: slices.Repeat([]wire.RenewReply_Answer{wire.RenewReply_NOT_OWNER}, len(due))}
 	}
+	readGrantLists(due, reply.GetGrants())
 	r.handleLogged(sent, due, refs, reply.GetLogged())
 	// The sessions of a shard are adjacent, and the hint of the last one stands for all.
 	for from, end := 0, 1; end <= len(due); end++ {
@@ -48,21 +49,23 @@ func (r *Renewer) ownerRefs(sessions []*Session, adapted time.Duration) (refs []
 		if s.adapts && s.slot != 0 {
 			refs[i].Ttl, refs[i].Heard = int64(adapted), uint64(r.schedules[s.slot-1].logged.AskOwner(adapted, sent))
 		}
+		if !s.promised { // An owner of release 0.5.0 lacks this rule of owner.PromisedTTL.
+			refs[i].Heard = 0
+		}
 	}
 	return refs, sent
 }
 
 // handleLogged records which of the sessions the voters keep alive, and for which TTL.
 func (r *Renewer) handleLogged(sent time.Duration, sessions []*Session, asked, logged []*wire.SessionRef) {
-	type key struct{ shard, session uint64 }
-	states := make(map[key]*wire.SessionRef, len(logged))
+	states := make(map[sessionKey]*wire.SessionRef, len(logged))
 	for _, state := range logged {
-		states[key{uint64(state.GetShard()), state.GetSession()}] = state
+		states[sessionKey{uint64(state.GetShard()), state.GetSession()}] = state
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i, s := range sessions {
-		if state := states[key{s.shard, uint64(s.ID())}]; state != nil && s.slot != 0 {
+		if state := states[s.key()]; state != nil && s.slot != 0 {
 			s.promised = true
 			r.schedules[s.slot-1].logged.Logged(sent, time.Duration(asked[i].GetTtl()), time.Duration(state.GetTtl()), fsm.Token(state.GetHeard()))
 		}

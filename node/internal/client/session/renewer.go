@@ -87,10 +87,7 @@ func (r *Renewer) add(s *Session) {
 	s.slot = len(r.schedules)
 	if x.dueAt() < r.next {
 		r.next = x.dueAt()
-		select {
-		case r.sooner <- struct{}{}:
-		default:
-		}
+		syncx.Wake(r.sooner)
 	}
 }
 

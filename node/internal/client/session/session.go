@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
@@ -28,12 +29,14 @@ type Session struct {
 	hold        hold.Hold // its token is the session's ID
 	expiryTimer hold.ExpiryTimer
 	seqs        sequence
+	grantsRead  atomic.Uint64 // the index of grantList
 	sessionClose
 
 	mu          sync.Mutex // guards the fields below
 	ended       bool
 	holds       map[*Grant]struct{}
-	graceGrants []*Grant // grants with a Grace that were attached when the session ended
+	grantList   owner.GrantList // the newest that a replica has sent
+	graceGrants []*Grant        // grants with a Grace that were attached when the session ended
 }
 
 // newSession returns a session that was opened for the time granted. ttl is as for Manager.Open.
@@ -98,11 +101,11 @@ func (s *Session) end(cause error) {
 }
 
 // attach ties g to the session, so that it ends with the session. The grant was requested in the
-// given round of the notice listener. It returns false if the session has already ended.
+// given round of the notice listener. It returns false if the session or the grant has already ended.
 func (s *Session) attach(g *Grant, round uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ended {
+	if s.ended || s.grantList.Ended(uint64(g.hold.Token())) {
 		return false
 	}
 	if s.manager.listener.add(g, round) {
@@ -129,5 +132,5 @@ func (s *Session) Cluster() string { return s.peers.Cluster() }
 
 // ref names the session in a renewal that asks for ttl.
 func (s *Session) ref(ttl time.Duration) *wire.SessionRef {
-	return &wire.SessionRef{Shard: uint32(s.shard), Session: uint64(s.ID()), Ttl: int64(ttl)}
+	return &wire.SessionRef{Shard: uint32(s.shard), Session: uint64(s.ID()), Ttl: int64(ttl), GrantsRead: s.grantsRead.Load()}
 }

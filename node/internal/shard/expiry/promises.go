@@ -25,12 +25,13 @@ type Promises struct {
 	mu        sync.Mutex // guards the fields below
 	clock     awakeClock
 	sessions  map[fsm.Token]promise
-	applied   fsm.Token // a session up to this token has ended unless it is in sessions
-	unapplied int       // number of sessions after applied
+	unread    map[fsm.Token]unreadList // by session
+	applied   fsm.Token                // a session up to this token has ended unless it is in sessions
+	unapplied int                      // number of sessions after applied
 	voter     *wire.VoterState
-	committed uint64        // the commit index before voter was read
-	since     time.Duration // see owner.MembersSince
-	first     owner.Sighting
+	committed uint64         // the commit index before voter was read
+	since     time.Duration  // see owner.MembersSince
+	first     owner.Sighting // of a commit index, since the replica started
 }
 
 // A promise is a replica's record of one session.
@@ -59,14 +60,21 @@ func (c *awakeClock) now() time.Duration {
 
 // NewPromises returns the promises of a replica that has just started.
 func NewPromises(clock env.Clock) *Promises {
-	return &Promises{sessions: map[fsm.Token]promise{}, clock: awakeClock{clock, clock.Now(), time.Now(), 1}}
+	return &Promises{
+		sessions: map[fsm.Token]promise{},
+		unread:   map[fsm.Token]unreadList{},
+		clock:    awakeClock{clock, clock.Now(), time.Now(), 1},
+	}
 }
 
 // Load reads the sessions of a state machine that was opened or restored. It keeps their promises.
 func (p *Promises) Load(m *fsm.Machine) {
 	applied, live := m.LastToken(), map[fsm.Token]promise{}
+	unread := map[fsm.Token]unreadList{}
 	for s := range m.Sessions {
 		live[s.ID] = promise{refused: !takesPromises(s)}
+		// The state does not say which sessions have lost a grant by force.
+		unread[s.ID] = unreadList{GrantList: listGrants(m, s.ID)}
 	}
 	p.enabled.Store(m.Version() >= base.PromiseFormat)
 	p.mu.Lock()
@@ -82,6 +90,7 @@ func (p *Promises) Load(m *fsm.Machine) {
 		}
 	}
 	p.sessions, p.applied, p.unapplied = live, applied, len(live)-known
+	p.unread = unread
 	p.lastToken.Store(uint64(applied))
 }
 
@@ -89,20 +98,30 @@ func takesPromises(s fsm.Session) bool { return s.Promised && !s.Recalled }
 
 // Observe follows the sessions in the entries of one call of Apply.
 func (p *Promises) Observe(m *fsm.Machine, entries []fsm.Applied) {
+	forced := map[fsm.Token][]uint64{} // grants, by session
 	for i := range entries {
 		for k := range entries[i].Events {
 			switch e := &entries[i].Events[k]; e.Kind {
 			case fsm.SessionOpened, fsm.PromisesChanged:
 				s, _ := m.Session(e.Session)
 				p.noteLogged(e.Session, takesPromises(s))
+			case fsm.Freed:
+				if e.Reason == fsm.Forced {
+					forced[e.Session] = append(forced[e.Session], uint64(e.Token))
+				}
 			case fsm.SessionEnded:
+				delete(forced, e.Session)
 				p.mu.Lock()
 				delete(p.sessions, e.Session)
+				delete(p.unread, e.Session)
 				p.mu.Unlock()
 			case fsm.Raised:
 				p.enabled.Store(m.Version() >= base.PromiseFormat)
 			}
 		}
+	}
+	for session, grants := range forced {
+		p.noteForced(m, session, grants)
 	}
 	p.lastToken.Store(uint64(m.LastToken()))
 }
@@ -116,15 +135,16 @@ func (p *Promises) noteLogged(id fsm.Token, allowed bool) {
 	}
 	x.logged, x.refused = p.clock.now(), !allowed
 	p.sessions[id], p.applied = x, max(p.applied, id)
+	if allowed {
+		p.reachedOwnerLocked(id)
+	}
 }
 
-// SawCommitted records the replica's commit index, if that is the first since the replica's start.
+// SawCommitted records the first commit index that the replica has seen since its start.
 func (p *Promises) SawCommitted(index uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.first.Committed == 0 {
-		p.first = owner.Sighting{Committed: index, At: p.clock.now()}
-	}
+	p.first = owner.Sighting{Committed: index, At: p.clock.now()}
 }
 
 // NeedsMembers reports whether the replica must read its membership again. Its log has

@@ -160,7 +160,7 @@ func (r *sessionTracker) renewOp(renewals []*renewal) *fsmpb.Renew {
 	for i, s := range r.inLog(op.GetIds()) {
 		x := renewals[i]
 		if x.promised { // Only the holder knows which promises it trusts.
-			x.logged = fsm.Life{Heard: s.Heard}.Resized(fsm.Token(x.ref.GetHeard()), s.TTL, cmp.Or(x.ttl, x.logged))
+			x.logged = owner.PromisedTTL(s, fsm.Token(x.ref.GetHeard()), cmp.Or(x.ttl, x.logged))
 		}
 		op.Ttls, op.Heard = append(op.Ttls, int64(x.logged)), append(op.Heard, uint64(s.Heard))
 	}

@@ -15,15 +15,15 @@ import (
 func (r *sessionTracker) promised(refs []*wire.SessionRef, answers []wire.RenewReply_Answer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now, renewed := r.rt.Clock.Now(), uint64(0)
+	now, count := r.rt.Clock.Now(), uint64(0)
 	for i, ref := range refs {
 		if s := r.m[fsm.Token(ref.GetSession())]; s != nil && answers[i] == wire.RenewReply_PROMISED {
 			s.keptUntil = owner.Promise(s.keptUntil, now, time.Duration(ref.GetTtl()))
 			s.heard, s.latenessAtRenewal = now, r.totalLateness
-			renewed++
+			count++
 		}
 	}
-	r.rt.Stats.Sessions.InMemory.Add(renewed)
+	r.rt.Stats.Sessions.InMemory.Add(count)
 }
 
 // confirmSilence asks the voters about sessions. It marks and returns those that may expire, and
@@ -48,7 +48,8 @@ func (r *sessionTracker) confirmSilence(ctx context.Context, ids []uint64) []uin
 	return expired
 }
 
-// judge returns the sessions that a poll lets expire, and those to recall.
+// judge acts on the silenceState of each session. It returns the sessions that a poll lets expire, and those
+// to recall.
 func (r *sessionTracker) judge(poll *silencePoll, sessions []fsm.Session) (expired []uint64, recalls []*fsmpb.Checkpoint_Silence) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -59,42 +60,37 @@ func (r *sessionTracker) judge(poll *silencePoll, sessions []fsm.Session) (expir
 			continue
 		}
 		s.heard = max(s.heard, poll.heard[i])
-		end, answered := owner.MajorityEnd(poll.answers[i])
-		next, recall := now+maxExpiryInterval, false
-		silent, reprieve := owner.Silent(poll.answers[i], poll.asked), r.outage.reprieveEnd(logged)
-		switch heardUntil := s.heard + fsm.SessionLimit(logged.TTL); {
-		case !answered || !owner.Expires(s.Session, poll.asked, 0):
-		case silent && now < reprieve:
-			s.keptUntil, recall = reprieve, true
-		case silent:
+		evidence := silenceEvidence{
+			logged: logged, granted: s.Session, heard: s.heard, extensionEnd: r.outage.extensionEnd(logged),
+			asked: poll.asked, answers: poll.answers[i], current: poll.answersAfter(i, logged.Heard),
+		}
+		r.deadlines.put(s, now+maxExpiryInterval)
+		switch state, until := evidence.state(now); state {
+		case stateUndecided, stateRecalling: // The next poll may show more.
+		case stateRenewed, stateAssumedBriefly:
+			r.deadlines.put(s, max(until, now+minExpiryInterval))
+		case stateSilent:
 			s.Expiring = true
 			r.deadlines.remove(s)
 			expired = append(expired, uint64(s.id))
-			continue
-		case !takesPromises(logged):
-			end, recall = owner.MajorityEnd(poll.answersAfter(i, logged.Heard))
-			if recall {
-				s.TTL = logged.TTL
-				s.Session = owner.Recalled(s.Session, poll.asked, end, now)
-			}
-		case s.heard != 0 && now < heardUntil:
-			next = min(end, heardUntil)
-		case end-now < logged.TTL/8: // A recall would gain little.
-			next = end
-		default: // No voter has heard the session. Some only assume a promise.
-			recall = true
+		case stateSilentAfterOutage, stateAssumed:
+			recalls = append(recalls, s.recallStep(evidence, evidence.extensionEnd, now))
+		case stateRecalled:
+			recalls = append(recalls, s.recallStep(evidence, until, now))
 		}
-		if recall {
-			s.recalling = true
-			recalls = append(recalls, idleCheckpoint(s, logged.Heard, now))
-		}
-		r.deadlines.put(s, max(next, now+minExpiryInterval))
 	}
 	return expired, recalls
 }
 
-// recall takes one of the two steps that return sessions from the voters to the owner. Each restart and
-// membership change makes voters assume a new promise, which could otherwise keep a dead session forever.
+// recallStep returns the checkpoint for the next entry of a recall. This owner and its successors then keep
+// the session at least until the given time.
+func (s *trackedSession) recallStep(e silenceEvidence, until, now time.Duration) *fsmpb.Checkpoint_Silence {
+	s.TTL, s.recalling = e.logged.TTL, true
+	s.Session = owner.Recalled(s.Session, e.asked, until, now)
+	return idleCheckpoint(s, e.logged.Heard, now)
+}
+
+// recall commits the next entry of each session's recall. silenceState describes both entries.
 func (r *sessionTracker) recall(ctx context.Context, sessions []*fsmpb.Checkpoint_Silence) {
 	r.rt.Stats.Sessions.Checkpoints.Add(1)
 	r.rt.Stats.Sessions.Checkpointed.Add(uint64(len(sessions)))

@@ -59,7 +59,7 @@ func TestSessionTracker_Judge_Recall(t *testing.T) {
 }
 
 // An outage delays the end of a silent session only once, and only if it was long enough to cause the silence.
-func TestSessionTracker_Judge_Reprieve(t *testing.T) {
+func TestSessionTracker_Judge_Outage(t *testing.T) {
 	for _, c := range []struct {
 		outage      time.Duration
 		recalled    bool

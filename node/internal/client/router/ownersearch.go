@@ -1,0 +1,138 @@
+package router
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// A pathLength is the number of nodes that may relay a request.
+type pathLength int
+
+const (
+	direct pathLength = iota
+	oneRelay
+	twoRelays
+	noPath
+)
+
+// An ownerSearch finds a replica through which this node reaches the owner. A call would find that replica
+// too, but it tries one node at a time and spends an attempt's timeout on each silent node. With five voters
+// that takes longer than a TTL. A search asks all replicas at once, in the background.
+type ownerSearch struct {
+	running atomic.Bool
+	beganAt atomic.Int64  // time since boot
+	found   atomic.Uint64 // counts the relays that searches have found
+}
+
+// A pathProbe is the outcome of asking for the owner along one path.
+type pathProbe struct {
+	node   string
+	length pathLength
+	reply  *wire.OwnerReply
+}
+
+// findOwner starts a search for paths up to the given length, unless a search is running or has just begun.
+// A search on behalf of a peer must use oneRelay, so that searches cannot keep starting each other.
+func (r *Router) findOwner(longest pathLength) {
+	s, now, timing := &r.ownerSearch, r.rt.Clock.Fast(), r.rt.Timing()
+	tooSoon := now-time.Duration(s.beganAt.Load()) < timing.SearchWave
+	pointless := r.via.Load() != nil || r.Local.Serving() != nil || len(r.Local.Replicas()) < 2
+	if tooSoon || pointless || !s.running.CompareAndSwap(false, true) {
+		return
+	}
+	s.beganAt.Store(int64(now))
+	// When an owner is slow, all nodes of a large cluster search at once. Unless others are waiting for
+	// this node, it then searches for one shard at a time, and rests in between.
+	sparing := timing.Crowded && longest == twoRelays && r.releasing.Load() == 0
+	r.rt.Tasks.Go(func() { // Stops after the search and the rest, or with the node.
+		defer s.running.Store(false)
+		if !sparing {
+			r.searchOwner(longest)
+		} else if r.set.searchingOwner.CompareAndSwap(false, true) {
+			defer r.set.searchingOwner.Store(false)
+			r.searchOwner(longest)
+			syncx.Sleep(r.rt.Ctx, timing.SearchRest)
+		}
+	})
+}
+
+// searchOwner asks the likely owner, and then the other replicas in waves with ever longer paths. It
+// directs calls to the shortest path that works.
+func (r *Router) searchOwner(longest pathLength) {
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	wave, candidates := r.rt.Timing().SearchWave, r.Candidates()
+	ctx, cancel := context.WithTimeout(r.rt.Ctx, max(r.rt.AttemptTimeout(), 6*wave))
+	defer cancel()
+	unasked, stopAsking := context.WithCancel(ctx)
+	defer stopAsking()
+	probes := make(chan pathProbe, 3*len(candidates))
+	ask := func(node string, length pathLength, after time.Duration) {
+		asking.Go(func() { // Stops when answered or when ctx ends.
+			if length <= longest && syncx.Sleep(unasked, after) && r.Likely() == candidates[0] {
+				probes <- r.probePath(ctx, node, length)
+			}
+		})
+	}
+	ask(candidates[0], direct, 0)
+	for _, node := range candidates[1:] {
+		ask(node, oneRelay, wave)
+		ask(node, twoRelays, 2*wave)
+		ask(node, twoRelays, 4*wave) // The previous request has made the node search for its own relay.
+	}
+	for shortest := noPath; r.Likely() == candidates[0]; {
+		select {
+		case p := <-probes:
+			served := p.reply.GetOutcome() == wire.Outcome_DONE
+			switch {
+			case served && p.length == direct:
+				r.Served(p.node, false, "")
+				return
+			case served && p.length < shortest:
+				shortest = p.length
+				stopAsking()
+				r.useRelay(p.node, p.reply.GetIdentity().GetNode())
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (r *Router) probePath(ctx context.Context, node string, length pathLength) pathProbe {
+	q := &wire.OwnerRequest{
+		Shard: uint32(r.Local.ID), Relay: length != direct, LastRelay: length == oneRelay,
+		Ask: &wire.OwnerRequest_Identify{Identify: &wire.Identify{}},
+	}
+	return pathProbe{node, length, r.sendTo(ctx, node, q)}
+}
+
+// useRelay makes a node that has reached the owner the target of calls. The direct path is probed at the
+// next call, because the owner may be new.
+func (r *Router) useRelay(node, owner string) {
+	r.Local.SetHint(owner)
+	candidates := r.Candidates()
+	if i := slices.Index(candidates, node); i > 0 {
+		r.misses.Store(&misses{owner: candidates[0], count: i})
+		r.relayed.Store(true)
+		r.probeAt.Store(0)
+		r.ownerSearch.found.Add(1)
+	}
+}
+
+// Relay returns the node that is known to relay this node's calls to the owner, or "".
+func (r *Router) Relay() string {
+	if via := r.Detour(); via != "" || !r.relayed.Load() {
+		return via
+	}
+	if node, relay := r.target(); relay {
+		return node
+	}
+	return ""
+}
