@@ -106,7 +106,8 @@ func (n *Node) lockInfo(l *wire.LockInfo) LockInfo {
 // [Shard.Observe] and [Shard.Jobs] report the tokens.
 //
 // ForceRelease is an operator's last resort. A reachable holder is notified within one round trip,
-// but may be in the middle of its work. Only a token check at the resource keeps that holder out.
+// and any other holder loses the grant within its session's TTL. The holder may be in the middle of
+// its work. Only a token check at the resource keeps that holder out.
 //
 // ForceRelease returns [ErrNotHeld] if there is no such grant. Its other errors are those of
 // [Shard.Put].

@@ -24,10 +24,10 @@ func (s *shared) confirmInterval() time.Duration { return s.rt.Config.OwnerLease
 // confirmLeases starts a confirmation of each lease in every interval, until ctx ends. The shards
 // share one roll call to each node. A shard that is awake also confirms through Raft.
 func (s *Set) confirmLeases(ctx context.Context) {
-	beat := env.NewBeat(s.rt.Clock, s.confirmInterval())
-	defer beat.Stop()
+	ticker := env.NewBeat(s.rt.Clock, s.confirmInterval())
+	defer ticker.Stop()
 	calls, keptAlive := map[string][]raftnet.Call{}, time.Now()
-	for beat.Wait(ctx) {
+	for ticker.Wait(ctx) {
 		keepAlive := time.Since(keptAlive) >= keepAliveInterval
 		if keepAlive {
 			keptAlive = time.Now()

@@ -10,6 +10,9 @@
 //   - An idle group sleeps only while every voter answers its owner's roll calls.
 //   - A handover drains the callbacks and ends the lease before it proposes the release.
 //
+// A release notice tells a successor that an ownership has ended, without a log entry. It is unrelated
+// to the grant notices of package waiters, which go to the holders of locks.
+//
 // Every such decision is made by package owner or by the rules in fsm, which the model checker
 // tests. The layers above are reached only through Feed, Workers, Duty and Volatile.
 package shard

@@ -16,7 +16,7 @@ const maxStragglerWait = 5 * time.Millisecond
 type lockstep struct {
 	ended    barrier // the leases have ended
 	released barrier // the successors have the last entries
-	notices  noticeBatches
+	notices  releaseNoticeBatches
 }
 
 // A barrier lets handovers wait for each other, for a limited time.

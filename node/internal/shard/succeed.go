@@ -11,7 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// Succeed serves the notices of an owner that hands shards to this node. The replicas that accept
+// Succeed serves the release notices of an owner that hands shards to this node. The replicas that accept
 // campaign in the background.
 func (s *Set) Succeed(notices []*wire.ReleaseNotice) *wire.SucceedReply {
 	reply := &wire.SucceedReply{}

@@ -103,7 +103,7 @@ func (f *Feed) Join(prefix string) *Subscription {
 	w := f.m[prefix]
 	if w == nil {
 		w = &Subscription{f: f, prefix: prefix, next: newNextChange(max(f.announced, f.maxAnnounced))}
-		w.group.turn.Init()
+		w.group.atGate.Init()
 		f.m[prefix] = w
 		f.lengths[len(prefix)]++
 	}

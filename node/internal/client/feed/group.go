@@ -42,9 +42,9 @@ var errSharedRead = errors.New("another watch could not read the changes")
 // A watchGroup is the state that the watches of one prefix share. Its bytes field is the total size
 // of the pages that it retains.
 type watchGroup struct {
-	// turn lets one watch at a time wait at the node's rate gate, so that prefixes take turns and a large
+	// atGate lets one watch at a time wait at the node's rate gate, so that prefixes take turns and a large
 	// group does not delay a small one.
-	turn syncx.Mutex
+	atGate syncx.Mutex
 
 	mu    sync.Mutex    // guards the fields below, and sharedPage.unread
 	pages []*sharedPage // oldest first, including those that are being read
@@ -134,10 +134,10 @@ func (w *Subscription) ThrottleListing(ctx context.Context) error {
 
 // throttle waits until the watch may do work of the given cost.
 func (w *Subscription) throttle(ctx context.Context, cost time.Duration) error {
-	if err := w.group.turn.Lock(ctx); err != nil {
+	if err := w.group.atGate.Lock(ctx); err != nil {
 		return err
 	}
-	defer w.group.turn.Unlock()
+	defer w.group.atGate.Unlock()
 	return w.f.rt.Watchers.Wait(ctx, cost*groupCPUShare/time.Duration(w.f.processors))
 }
 

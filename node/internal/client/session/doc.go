@@ -10,6 +10,10 @@
 //   - An acquisition that is abandoned is undone in the background, so nothing stays held without a
 //     handle.
 //   - Shutdown does not end a session under which a callback still runs. It is left to expire.
+//   - A renewal extends a session only after the grants that its reply shows as ended have ended here.
 //
-// Sessions, grants and the listener for notices share these invariants and therefore one package.
+// A Manager has a node's sessions with one shard, and each Grant is attached to a Session. The node's
+// Renewer renews all sessions, at the voters where possible and otherwise at the owners. A manager's
+// noticeListener polls the owner for grant notices, which report forced releases and requests to
+// release. These types share the invariants above, and therefore one package.
 package session

@@ -46,8 +46,8 @@ func (r *Renewer) ownerRefs(sessions []*Session, adapted time.Duration) (refs []
 	for i, s := range sessions {
 		refs[i] = s.ref(0)
 		refs[i].AsksVoters = true
-		if s.adapts && s.slot != 0 {
-			refs[i].Ttl, refs[i].Heard = int64(adapted), uint64(r.schedules[s.slot-1].logged.AskOwner(adapted, sent))
+		if s.adapts && s.scheduleIndex != 0 {
+			refs[i].Ttl, refs[i].Heard = int64(adapted), uint64(r.schedules[s.scheduleIndex-1].logged.AskOwner(adapted, sent))
 		}
 		if !s.promised { // An owner of release 0.5.0 lacks this rule of owner.PromisedTTL.
 			refs[i].Heard = 0
@@ -65,9 +65,9 @@ func (r *Renewer) handleLogged(sent time.Duration, sessions []*Session, asked, l
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i, s := range sessions {
-		if state := states[s.key()]; state != nil && s.slot != 0 {
+		if state := states[s.key()]; state != nil && s.scheduleIndex != 0 {
 			s.promised = true
-			r.schedules[s.slot-1].logged.Logged(sent, time.Duration(asked[i].GetTtl()), time.Duration(state.GetTtl()), fsm.Token(state.GetHeard()))
+			r.schedules[s.scheduleIndex-1].logged.Logged(sent, time.Duration(asked[i].GetTtl()), time.Duration(state.GetTtl()), fsm.Token(state.GetHeard()))
 		}
 	}
 }

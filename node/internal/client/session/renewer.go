@@ -32,7 +32,7 @@ type Renewer struct {
 	routers *router.Set
 	sooner  chan struct{} // signals that a new session is the next to be due
 
-	mu sync.Mutex // guards the fields below, Session.slot and Manager.overdueAt
+	mu sync.Mutex // guards the fields below, Session.scheduleIndex and Manager.overdueAt
 	// The schedules lie in one array, so that a scan of very many takes no lock and follows no
 	// pointer for each.
 	schedules []schedule
@@ -71,10 +71,10 @@ func NewRenewer(rt *base.Runtime, routers *router.Set) *Renewer {
 func (r *Renewer) Remaining(s *Session) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if s.slot == 0 {
+	if s.scheduleIndex == 0 {
 		return -time.Hour // The session has ended at some time in the past.
 	}
-	x := &r.schedules[s.slot-1]
+	x := &r.schedules[s.scheduleIndex-1]
 	return x.lastRenewed + x.ttl - s.rt.Clock.Now()
 }
 
@@ -84,7 +84,7 @@ func (r *Renewer) add(s *Session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.schedules = append(r.schedules, x)
-	s.slot = len(r.schedules)
+	s.scheduleIndex = len(r.schedules)
 	if x.dueAt() < r.next {
 		r.next = x.dueAt()
 		syncx.Wake(r.sooner)
@@ -94,13 +94,13 @@ func (r *Renewer) add(s *Session) {
 func (r *Renewer) remove(s *Session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if s.slot == 0 {
+	if s.scheduleIndex == 0 {
 		return
 	}
 	last := len(r.schedules) - 1
 	moved := r.schedules[last]
-	r.schedules[s.slot-1], moved.session.slot = moved, s.slot
-	r.schedules, s.slot = slices.Delete(r.schedules, last, last+1), 0
+	r.schedules[s.scheduleIndex-1], moved.session.scheduleIndex = moved, s.scheduleIndex
+	r.schedules, s.scheduleIndex = slices.Delete(r.schedules, last, last+1), 0
 }
 
 // Run sends renewals as they become due, until ctx ends. An unanswered message delays no other.
@@ -246,8 +246,8 @@ func (r *Renewer) extendLocked(s *Session, now, sent, ttl time.Duration) bool {
 	if !s.extend(now, sent, ttl) {
 		return false
 	}
-	if s.slot != 0 {
-		x := &r.schedules[s.slot-1]
+	if s.scheduleIndex != 0 {
+		x := &r.schedules[s.scheduleIndex-1]
 		until := max(x.lastRenewed+x.ttl, sent+ttl)
 		x.lastRenewed = max(x.lastRenewed, sent)
 		x.ttl, x.attempts, x.recalled = until-x.lastRenewed, 0, false

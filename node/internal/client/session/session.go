@@ -19,17 +19,17 @@ import (
 // detects by its own clock.
 type Session struct {
 	*scope
-	manager     *Manager
-	ttl         time.Duration // the shortest TTL that the session can have
-	adapts      bool          // each renewal asks for the TTL that suits the conditions
-	promised    bool          // the voters keep it alive; the renewer guards this once it has the session
-	openedAt    time.Duration // when the request that opened it was sent
-	slot        int           // 1-based index in the renewer, which guards it; 0 if absent
-	lease       owner.Lease
-	hold        hold.Hold // its token is the session's ID
-	expiryTimer hold.ExpiryTimer
-	seqs        sequence
-	grantsRead  atomic.Uint64 // the index of grantList
+	manager       *Manager
+	ttl           time.Duration // the shortest TTL that the session can have
+	adapts        bool          // each renewal asks for the TTL that suits the conditions
+	promised      bool          // the voters keep it alive; the renewer guards this once it has the session
+	openedAt      time.Duration // when the request that opened it was sent
+	scheduleIndex int           // 1-based index in the renewer, which guards it; 0 if absent
+	lease         owner.Lease
+	hold          hold.Hold // its token is the session's ID
+	expiryTimer   hold.ExpiryTimer
+	seqs          sequence
+	grantsRead    atomic.Uint64 // the index of grantList
 	sessionClose
 
 	mu          sync.Mutex // guards the fields below

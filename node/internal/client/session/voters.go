@@ -83,8 +83,8 @@ func (r *Renewer) handlePromises(sent time.Duration, sessions []*Session, x *rou
 		case wire.RenewReply_GONE:
 			lost = append(lost, s)
 		case wire.RenewReply_RECALLED:
-			if s.slot != 0 {
-				r.schedules[s.slot-1].recalled = true
+			if s.scheduleIndex != 0 {
+				r.schedules[s.scheduleIndex-1].recalled = true
 			}
 		}
 		// The loss of one voter of a bare majority is no failure.

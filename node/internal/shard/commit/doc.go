@@ -8,5 +8,10 @@
 // behind other operations, so a long queue of callers cannot cost a session. The queue is
 // bounded: when it is full, writes of records end with ErrFull.
 //
+// Entries are proposed in rounds. A round has one entry of each shard that takes part, and a Turn is
+// one shard's part in a round. A sequencer begins a round once the previous round has ended and its
+// callers have had time to write again. Each Queue has its own sequencer, and uses the shared sequencer
+// of the Pacer while the node is busy.
+//
 // One goroutine, the commit loop, takes operations. Any goroutine may push them.
 package commit

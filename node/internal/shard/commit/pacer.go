@@ -19,25 +19,25 @@ const (
 	maxPatience = 25 * time.Millisecond
 )
 
-// A Pacer decides when the shards of a node propose. On a busy node they share a lane, so that their
-// entries share log writes, network frames and syncs. Otherwise each shard has a lane of its own. The
+// A Pacer decides when the shards of a node propose. On a busy node they share a sequencer, so that their
+// entries share log writes, network frames and syncs. Otherwise each shard has a sequencer of its own. The
 // zero value is ready to use.
 type Pacer struct {
-	shared lane
+	shared sequencer
 
-	mu        sync.Mutex    // guards the fields below
-	callers   int           // of the entries in flight
-	latest    *lane         // identifies the shard whose entry began last
-	crowded   int           // entries in a row that count towards busyEntries
-	crowdedAt time.Time     // when the last of them began
-	usual     time.Duration // moving average of the entries' durations
+	mu       sync.Mutex    // guards the fields below
+	callers  int           // of the entries in flight
+	latest   *sequencer    // identifies the shard whose entry began last
+	streak   int           // entries in a row that count towards busyEntries
+	streakAt time.Time     // when the last of them began
+	usual    time.Duration // moving average of the entries' durations
 }
 
 // Busy reports whether many callers have been writing to several shards for some time.
 func (p *Pacer) Busy() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.crowded >= busyEntries && time.Since(p.crowdedAt) < busyFor
+	return p.streak >= busyEntries && time.Since(p.streakAt) < busyFor
 }
 
 // Patience returns the time after which an entry is late. No other shard waits for a late entry.
@@ -51,7 +51,7 @@ func (p *Pacer) patienceLocked() time.Duration {
 	return min(max(4*p.usual, minPatience), maxPatience)
 }
 
-func (p *Pacer) entryBegan(shard *lane, callers int, now time.Time) {
+func (p *Pacer) entryBegan(shard *sequencer, callers int, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	alone := p.callers == 0 || p.latest == shard // The other entries in flight may be stuck.
@@ -60,11 +60,11 @@ func (p *Pacer) entryBegan(shard *lane, callers int, now time.Time) {
 	if alone || p.callers < busyCallers {
 		return
 	}
-	if now.Sub(p.crowdedAt) >= busyFor {
-		p.crowded = 0
+	if now.Sub(p.streakAt) >= busyFor {
+		p.streak = 0
 	}
-	p.crowded++
-	p.crowdedAt = now
+	p.streak++
+	p.streakAt = now
 }
 
 func (p *Pacer) entryEnded(callers int, took time.Duration) {

@@ -71,7 +71,7 @@ func TestPacer(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fast := simulatedShard{callers: c.callers, commit: 4 * ms}
 				proposed := simulate(t, 400*ms, fast, fast, c.third)[0]
-				// A shard may miss a beat if its goroutine runs late, so the most frequent interval counts.
+				// A shard may miss a round if its goroutine runs late, so the most frequent interval counts.
 				intervals := map[time.Duration]int{}
 				for i := 1; i < len(proposed); i++ {
 					intervals[proposed[i].Sub(proposed[i-1])]++
@@ -84,30 +84,30 @@ func TestPacer(t *testing.T) {
 	}
 }
 
-// A beat waits for the answered callers while they keep returning, unless they are few or many other
-// callers are queued. Only a crowd on a busy node gets as long as the last beat took.
-func TestLane_Gather(t *testing.T) {
+// A round waits for the answered callers while they keep returning, unless they are few or many other
+// callers are queued. Only many callers on a busy node get as long as the last round took.
+func TestSequencer_Gather(t *testing.T) {
 	for name, c := range map[string]struct {
 		answered, queued int
 		back, each       int // of those answered: return at once, and in the middle of each millisecond
 		busy             bool
 		took, want       time.Duration
 	}{
-		"AllAreBack":    {answered: 4, queued: 2, back: 4, took: 4 * ms, want: 0},
-		"LastComes":     {answered: 4, queued: 2, back: 3, each: 1, took: 4 * ms, want: ms / 2},
-		"NobodyComes":   {answered: 400, took: 4 * ms, want: ms},
-		"CrowdComes":    {answered: 400, queued: 100, each: 100, took: 4 * ms, want: 3*ms + ms/2},
-		"CrowdIsSlow":   {answered: 400, each: 13, took: 4 * ms, want: maxCrowdGather},
-		"CrowdTrickles": {answered: 400, each: 12, took: 4 * ms, want: ms},
-		"ManyOthers":    {answered: 400, queued: 101, each: 100, took: 4 * ms, want: ms},
-		"NoCrowd":       {answered: busyCallers - 1, each: 1, busy: true, took: 4 * ms, want: ms},
-		"Busy":          {answered: busyCallers, busy: true, took: 4 * ms, want: 4 * ms},
-		"BusyAndSlow":   {answered: busyCallers, busy: true, took: time.Second, want: maxCrowdGather},
-		"Slow":          {answered: busyCallers, took: time.Second, want: maxGather},
+		"AllAreBack":  {answered: 4, queued: 2, back: 4, took: 4 * ms, want: 0},
+		"LastComes":   {answered: 4, queued: 2, back: 3, each: 1, took: 4 * ms, want: ms / 2},
+		"NobodyComes": {answered: 400, took: 4 * ms, want: ms},
+		"ManyCome":    {answered: 400, queued: 100, each: 100, took: 4 * ms, want: 3*ms + ms/2},
+		"ManyAreSlow": {answered: 400, each: 13, took: 4 * ms, want: maxGatherMany},
+		"ManyTrickle": {answered: 400, each: 12, took: 4 * ms, want: ms},
+		"ManyOthers":  {answered: 400, queued: 101, each: 100, took: 4 * ms, want: ms},
+		"FewCallers":  {answered: busyCallers - 1, each: 1, busy: true, took: 4 * ms, want: ms},
+		"Busy":        {answered: busyCallers, busy: true, took: 4 * ms, want: 4 * ms},
+		"BusyAndSlow": {answered: busyCallers, busy: true, took: time.Second, want: maxGatherMany},
+		"Slow":        {answered: busyCallers, took: time.Second, want: maxGather},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var l lane
+				var l sequencer
 				b := l.join(&Pacer{})
 				time.Sleep(c.took)
 				b.leave(c.answered, c.queued)
@@ -117,7 +117,7 @@ func TestLane_Gather(t *testing.T) {
 					}
 				}
 				come(c.back)
-				for at := ms / 2; at < 2*maxCrowdGather; at += ms {
+				for at := ms / 2; at < 2*maxGatherMany; at += ms {
 					defer time.AfterFunc(at, func() { come(c.each) }).Stop()
 				}
 				began := time.Now()

@@ -2,21 +2,21 @@ package commit
 
 import "time"
 
-// A Turn is a shard's part in a beat. Only the shard's commit loop uses it.
+// A Turn is a shard's part in a round. Only the shard's commit loop uses it.
 type Turn struct {
 	queue    *Queue
-	beat     *beat // nil after End
+	round    *round // nil after End
 	proposed bool
 }
 
 // AwaitTurn waits until the shard should build its next entry, which takes at most the pacer's
 // patience and 10 ms. The caller must end the turn.
 func (q *Queue) AwaitTurn() *Turn {
-	l := q.own
+	s := q.own
 	if q.pacer.Busy() && q.Pace() <= q.pacer.Patience() {
-		l = &q.pacer.shared
+		s = &q.pacer.shared
 	}
-	t := &Turn{queue: q, beat: l.join(q.pacer)}
+	t := &Turn{queue: q, round: s.join(q.pacer)}
 	select {
 	case <-q.Ready: // This turn covers the operations that arrived during the wait.
 	default:
@@ -61,20 +61,20 @@ func (q *Queue) Measure(callers int, commit func()) {
 	q.began, q.took, q.tookBefore = time.Time{}, took, q.took
 }
 
-// Propose runs propose together with the proposals of the beat's other shards, possibly on another
+// Propose runs propose together with the proposals of the round's other shards, possibly on another
 // goroutine. propose must not block.
 func (t *Turn) Propose(propose func()) {
-	if t.beat == nil || t.proposed {
+	if t.round == nil || t.proposed {
 		propose()
 		return
 	}
 	t.proposed = true
-	t.beat.built(propose)
+	t.round.built(propose)
 }
 
 // Detach ends the turn if other shards would wait for it.
 func (t *Turn) Detach() {
-	if t.beat != nil && t.beat.shared {
+	if t.round != nil && t.round.shared {
 		t.End(0)
 	}
 }
@@ -82,13 +82,13 @@ func (t *Turn) Detach() {
 // End ends the turn, unless it has ended. returning is the number of callers that are about to be
 // answered and may write again.
 func (t *Turn) End(returning int) {
-	if t.beat == nil {
+	if t.round == nil {
 		return
 	}
 	if !t.proposed {
-		t.beat.built(nil)
+		t.round.built(nil)
 	}
 	queued := t.queue.Callers()
-	t.beat.leave(min(returning, max(MaxOps-queued, 0)), queued)
-	t.beat = nil
+	t.round.leave(min(returning, max(MaxOps-queued, 0)), queued)
+	t.round = nil
 }

@@ -9,6 +9,11 @@
 // Records, jobs and the history each have a loop that ends what is due. A timeMarker logs the passing
 // of time for all three, so that their timers continue under the next owner.
 //
+// Every replica has Promises, which answers renewals, and Outages. The owner's sessionTracker asks the
+// voters about sessions that it has not heard, collects their answers in a silencePoll, and acts on each
+// session's silenceState. To recall a session is to take it back from the voters, so that only the
+// owner's deadline counts.
+//
 // Work per step is bounded, and no mutex that a renewal needs is held while waiting for the state
 // machine.
 package expiry

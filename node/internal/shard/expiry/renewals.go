@@ -26,12 +26,6 @@ type renewal struct {
 	state    *wire.SessionRef // in the log, if the voters do so
 }
 
-// grantLocked renews a session.
-func (r *sessionTracker) grantLocked(s *trackedSession, x *renewal, how owner.How, now time.Duration) {
-	s.Session, s.latenessAtRenewal = owner.Granted(s.Session, how, cmp.Or(x.ttl, s.TTL), now), r.totalLateness
-	x.grant(s, now)
-}
-
 func (x *renewal) grant(s *trackedSession, now time.Duration) {
 	s.heard = now
 	x.answer = wire.RenewReply_RENEWED

@@ -62,8 +62,8 @@ func (r *sessionTracker) loop(ctx context.Context) {
 func (r *sessionTracker) untilNext(now time.Duration) time.Duration {
 	left := min(r.nextCheck(), r.holds.next()) - now
 	// All shards tick at the same moments.
-	if beat := env.UntilBeat(r.rt.Clock, nearDeadline); left-beat > nearDeadline {
-		return beat + min(left-beat-nearDeadline, longestPause).Truncate(nearDeadline)
+	if tick := env.UntilBeat(r.rt.Clock, nearDeadline); left-tick > nearDeadline {
+		return tick + min(left-tick-nearDeadline, longestPause).Truncate(nearDeadline)
 	}
 	return max(min(left, env.UntilBeat(r.rt.Clock, maxExpiryInterval)), minExpiryInterval)
 }
@@ -182,36 +182,6 @@ func (r *sessionTracker) lastLogged(ids []fsm.Token) []fsm.Token {
 		}
 	}
 	return heard
-}
-
-// checkpoint queues a checkpoint of the idle times of the sessions that are still idle, and returns
-// nil if there are none. The sessions' last signs of life must have been read before the idle times
-// are measured here. The checkpoint is queued under the mutex, so that every later renewal of these
-// sessions goes through the log.
-func (r *sessionTracker) checkpoint(ids, heard []fsm.Token) *commit.Op {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	now := r.rt.Clock.Now()
-	var silences []*fsmpb.Checkpoint_Silence
-	for i, id := range ids {
-		s := r.m[id]
-		if s == nil || !owner.Checkpoints(s.Session, now) {
-			continue
-		}
-		silences = append(silences, idleCheckpoint(s, heard[i], now))
-		s.Session = owner.Checkpointing(s.Session)
-		r.scheduleLocked(s)
-	}
-	if len(silences) == 0 {
-		return nil
-	}
-	c := &r.rt.Stats.Sessions
-	c.Checkpoints.Add(1)
-	c.Checkpointed.Add(uint64(len(silences)))
-	q := commit.NewOp(&fsmpb.Op{Kind: &fsmpb.Op_Checkpoint{Checkpoint: &fsmpb.Checkpoint{Sessions: silences}}})
-	// If the queue is closed, the ownership has ended and the operation has been answered.
-	r.owner.Push(q)
-	return &q
 }
 
 // expire ends the given sessions. While the outcome is unknown, the sessions stay marked and are

@@ -178,7 +178,7 @@ func (m *model) settle(s *state) (breach string) {
 	for i := range s.nodes {
 		n := &s.nodes[i]
 		r := &n.raft
-		if n.own.token != 0 && n.own.word != ended || n.claim.phase != claimIdle || n.read.phase != readIdle || n.batch.phase != slotFree {
+		if n.own.token != 0 && n.own.word != ended || n.claim.phase != claimIdle || n.read.phase != readIdle || n.batch.phase != proposalFree {
 			continue
 		}
 		r.pubLeader, r.pubTerm = r.leader, r.term

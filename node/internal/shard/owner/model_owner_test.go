@@ -37,13 +37,13 @@ func (m *model) ownerMoves(s *state, i int, add func(action)) {
 	}
 	for k, x := range [2]*slot{&n.claim.slot, &n.batch} {
 		switch x.phase {
-		case slotQueued:
+		case proposalQueued:
 			if m.takeable(s, i) {
 				add(act(take, i, k))
 			}
-		case slotAway:
+		case proposalAway:
 			add(act(giveUp, i, k))
-		case slotApplied:
+		case proposalApplied:
 			add(act(look, i, k))
 		}
 	}
@@ -64,7 +64,7 @@ func (m *model) ownerMoves(s *state, i int, add func(action)) {
 func (m *model) workMoves(s *state, i int, add func(action), both func(move, int)) {
 	n := &s.nodes[i]
 	room := n.queue[0].kind == 0 || n.queue[1].kind == 0
-	if n.batch.phase == slotFree {
+	if n.batch.phase == proposalFree {
 		for k, e := range n.queue {
 			if e.kind != 0 {
 				both(proposeQueued, k)
@@ -77,7 +77,7 @@ func (m *model) workMoves(s *state, i int, add func(action), both func(move, int
 	if room && s.writes < m.writes {
 		add(act(write, i))
 	}
-	if n.batch.phase == slotFree && s.releases < m.releases {
+	if n.batch.phase == proposalFree && s.releases < m.releases {
 		both(release, 0)
 		if m.notices {
 			add(act(release, i, 0, byNotice))
@@ -211,8 +211,8 @@ func (m *model) applyNext(s *state, i int) (breach string) {
 		m.adopt(s, i)
 	}
 	for _, x := range [2]*slot{&n.claim.slot, &n.batch} {
-		if x.phase == slotAway && e.kind == x.e.kind && e.attemptOf(x.e) {
-			x.phase, x.accepted, x.token, x.version = slotApplied, a.accepted, uint8(n.machine.claim.Token), n.machine.version
+		if x.phase == proposalAway && e.kind == x.e.kind && e.attemptOf(x.e) {
+			x.phase, x.accepted, x.token, x.version = proposalApplied, a.accepted, uint8(n.machine.claim.Token), n.machine.version
 		}
 	}
 	return ""

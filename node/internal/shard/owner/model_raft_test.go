@@ -139,7 +139,7 @@ func (m *model) appended(s *state, i, j int, answered bool) (breach string) {
 			return "the model's Raft lost a committed entry"
 		}
 	}
-	if entries := b.raft.log != a.raft.log; entries && !m.rules.broken.entriesUnheard || !entries && !m.rules.broken.beatsUnheard {
+	if entries := b.raft.log != a.raft.log; entries && !m.rules.broken.entriesUnheard || !entries && !m.rules.broken.heartbeatsUnheard {
 		b.raft.heard = b.now
 	}
 	s.follow(j, a.raft.term, uint8(i+1))
@@ -205,7 +205,7 @@ func (m *model) propose(s *state, i int, x *slot, e entry, term uint8, atOnce bo
 	for !m.rules.broken.oneAttempt && s.inUse(e) {
 		e.attempt++
 	}
-	*x = slot{phase: slotQueued, e: e, term: term, t0: n.now}
+	*x = slot{phase: proposalQueued, e: e, term: term, t0: n.now}
 	if atOnce {
 		m.takeProposal(s, i, x)
 	}
@@ -259,11 +259,11 @@ func (m *model) takeProposal(s *state, i int, x *slot) {
 	switch {
 	case r.leads:
 		r.push(x.e)
-		x.phase = slotAway
+		x.phase = proposalAway
 	case r.leader == 0:
 		m.gone(s, i, x, false)
 	default:
 		s.network[s.freeNetwork(m)] = x.e
-		x.phase = slotAway
+		x.phase = proposalAway
 	}
 }

@@ -52,21 +52,21 @@ type applyRules struct {
 
 // steps selects what a mutant reorders or omits where no single function implements the rule.
 type steps struct {
-	leaseFromDone   bool // a lease is measured from the end of its confirmation
-	sessionFromDone bool // a renewal is measured from its reply
-	openFromLast    bool // a session is measured from the last request to open it
-	endAfterRelease bool // the lease stays valid while the release is proposed
-	endAfterClaim   bool // the local token stays valid while a new one is claimed
-	oneAttempt      bool // attempts are not distinguished
-	answerEarly     bool // a logged renewal is answered before it is applied
-	spareUnknown    bool // an expiry with an unknown outcome is forgotten
-	silentFromOlder bool // a claim adds silence since a claim older than the last one
-	releaseRenewing bool // a release records silence while a renewal is in flight
-	forwardEarly    bool // dragonboat forwards in a new term before publishing the term
-	entriesUnheard  bool // only heartbeats count as contact with a leader
-	beatsUnheard    bool // only entries count as contact with a leader
-	restartForgets  bool // a restarted voter reports that it has never heard from a leader
-	reportAtPreVote bool // a voter reports its silence before it has left the old term
+	leaseFromDone     bool // a lease is measured from the end of its confirmation
+	sessionFromDone   bool // a renewal is measured from its reply
+	openFromLast      bool // a session is measured from the last request to open it
+	endAfterRelease   bool // the lease stays valid while the release is proposed
+	endAfterClaim     bool // the local token stays valid while a new one is claimed
+	oneAttempt        bool // attempts are not distinguished
+	answerEarly       bool // a logged renewal is answered before it is applied
+	spareUnknown      bool // an expiry with an unknown outcome is forgotten
+	silentFromOlder   bool // a claim adds silence since a claim older than the last one
+	releaseRenewing   bool // a release records silence while a renewal is in flight
+	forwardEarly      bool // dragonboat forwards in a new term before publishing the term
+	entriesUnheard    bool // only heartbeats count as contact with a leader
+	heartbeatsUnheard bool // only entries count as contact with a leader
+	restartForgets    bool // a restarted voter reports that it has never heard from a leader
+	reportAtPreVote   bool // a voter reports its silence before it has left the old term
 
 	callsUnheard      bool // a roll call is no contact with a leader
 	contactAfterCheck bool // a voter reads its position before it records the contact

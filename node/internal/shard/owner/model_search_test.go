@@ -271,7 +271,7 @@ func (m *model) canonical(s state) state {
 			ago(&n.claim.since, n.now, limit)
 		}
 		for _, x := range [2]*slot{&n.claim.slot, &n.batch} {
-			if x.phase != slotFree {
+			if x.phase != proposalFree {
 				ago(&x.t0, n.now, lease)
 			}
 		}

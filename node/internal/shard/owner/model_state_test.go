@@ -117,7 +117,7 @@ const (
 
 // A slot is a proposal in flight.
 type slot struct {
-	phase    uint8 // slotFree …
+	phase    uint8 // proposalFree …
 	e        entry
 	term     uint8 // of the ownership or claim at the time of the proposal
 	t0       int32
@@ -127,10 +127,10 @@ type slot struct {
 }
 
 const (
-	slotFree uint8 = iota
-	slotQueued
-	slotAway
-	slotApplied // the proposer has not seen the outcome yet
+	proposalFree uint8 = iota
+	proposalQueued
+	proposalAway
+	proposalApplied // the proposer has not seen the outcome yet
 )
 
 // claiming is a node's attempt to become the owner.

@@ -39,7 +39,7 @@ func voteMutants() []mutant {
 			}
 		}, func(b *bounds) { afterSilence(b); b.old[2], b.script = true, append(unheard(), act(tick, even)) }, 100000, 40},
 		{"RestartedVoterHeardNothing", "(a)", func(r *rules) { r.broken.restartForgets = true }, func(b *bounds) { afterSilence(b); b.restarts = 1 }, 100000, 40},
-		{"HeartbeatIsNoContact", "(a)", func(r *rules) { r.broken.beatsUnheard = true }, two, 100000, 40},
+		{"HeartbeatIsNoContact", "(a)", func(r *rules) { r.broken.heartbeatsUnheard = true }, two, 100000, 40},
 		{"EntryIsNoContact", "(a)", func(r *rules) { r.broken.entriesUnheard = true }, func(b *bounds) { two(b); b.writes = 2 }, 150000, 50},
 		{"SilenceReportedAtPreVote", "(a)", func(r *rules) { r.broken.reportAtPreVote = true }, two, 150000, 50},
 	}

@@ -94,6 +94,7 @@ func (a *claimantAges) since(k waitKey, granted bool, def time.Duration) time.Du
 // age returns how long a claimant has been holding or waiting at now, as far as this owner knows.
 func (tab *Table) age(c fsm.Claimant, now time.Duration) time.Duration {
 	since := tab.since
+	// A ticket is a claimant's position in the lock's queue.
 	// Tokens and tickets come from one counter, so the claimant arrived under this ownership. If
 	// its time has not been recorded yet, it arrived a moment ago.
 	if max(c.Token, c.Ticket) > tab.token {

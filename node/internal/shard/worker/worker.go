@@ -47,7 +47,7 @@ func (reg *Registry) Run(ctx context.Context, limit int, shards func() []*shard.
 	return context.Cause(ctx)
 }
 
-// worker is one running call of Own.
+// worker is one running call of Own. A slot is room for one shard within its limit.
 type worker struct {
 	rt  *base.Runtime
 	ctx context.Context

@@ -15,9 +15,9 @@ import (
 // falls further behind resynchronizes all of its grants.
 const maxNotices = 4096
 
-// notice is an owner's message to a holder. It says that a grant was released by force, or that the
+// A grantNotice is an owner's message to a holder. It says that a grant was released by force, or that the
 // holder is asked to release it.
-type notice struct {
+type grantNotice struct {
 	node  string
 	token fsm.Token
 	ended bool
@@ -29,11 +29,11 @@ type noticeLog struct {
 
 	mu      sync.Mutex // guards the fields below
 	dropped uint64     // number of the last notice that was dropped
-	list    []notice
+	list    []grantNotice
 }
 
 // add appends a notice and wakes the listeners. It is called from an apply worker.
-func (w *noticeLog) add(n notice) {
+func (w *noticeLog) add(n grantNotice) {
 	w.mu.Lock()
 	if len(w.list) == maxNotices {
 		w.dropped += maxNotices / 2
@@ -136,6 +136,6 @@ func (tab *Table) resync(q *wire.Listen, reply *wire.Notices) {
 // asked to release the grant.
 func (tab *Table) notify(m *fsm.Machine, e fsm.Event, ended bool) {
 	if s, ok := m.Session(e.Session); ok {
-		tab.notices.add(notice{node: s.Node, token: e.Token, ended: ended})
+		tab.notices.add(grantNotice{node: s.Node, token: e.Token, ended: ended})
 	}
 }

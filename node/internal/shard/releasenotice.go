@@ -11,12 +11,12 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// giveNotice tells the replica to that the ownership has ended, which makes that replica campaign. It
+// announceRelease tells the replica to that the ownership has ended, which makes that replica campaign. It
 // waits for the leadership to move, and reports whether any replica may have accepted.
 //
 // A candidate must sync before it asks for votes, so a successor with a hung disk deposes nobody. A
 // node that is leaving then tries the other replicas.
-func (o *Ownership) giveNotice(ctx context.Context, to uint64) (accepted bool) {
+func (o *Ownership) announceRelease(ctx context.Context, to uint64) (accepted bool) {
 	rep, election := o.replica, o.rt.Timing().Election
 	patience := o.rt.Allow(election / 4)
 	at := o.raft.Position(o.local.ID, rep.ID)
@@ -32,7 +32,7 @@ func (o *Ownership) giveNotice(ctx context.Context, to uint64) (accepted bool) {
 			}
 		}
 		step, cancel := base.WithStepTimeout(ctx, patience)
-		if o.sendNotice(step, id, at) {
+		if o.sendReleaseNotice(step, id, at) {
 			accepted = true
 			rep.awaitCampaign(step, at)
 		}
@@ -63,9 +63,9 @@ func (rep *Replica) awaitCampaign(ctx context.Context, at owner.Position) {
 	}
 }
 
-// sendNotice sends the notice together with those of concurrent handovers to the same node. It
+// sendReleaseNotice sends the notice together with those of concurrent handovers to the same node. It
 // reports whether the replica may have accepted.
-func (o *Ownership) sendNotice(ctx context.Context, to uint64, at owner.Position) bool {
+func (o *Ownership) sendReleaseNotice(ctx context.Context, to uint64, at owner.Position) bool {
 	shard, node := uint32(o.local.ID), o.nodeOf(to)
 	batch := o.lockstep.notices.add(node, &wire.ReleaseNotice{Shard: shard, Replica: to, Token: uint64(o.token), Term: at.Term, LastIndex: at.Last})
 	o.lockstep.ended.arrive(ctx, o, maxStragglerWait)
@@ -83,29 +83,29 @@ func (o *Ownership) sendNotice(ctx context.Context, to uint64, at owner.Position
 	}
 }
 
-// noticeBatches collects the unsent notices for each node.
-type noticeBatches struct {
+// releaseNoticeBatches collects the unsent notices for each node.
+type releaseNoticeBatches struct {
 	mu     sync.Mutex // guards unsent and the notices in it
-	unsent map[string]*noticeBatch
+	unsent map[string]*releaseNoticeBatch
 }
 
-// A noticeBatch is one request and its outcome.
-type noticeBatch struct {
+// A releaseNoticeBatch is one request and its outcome.
+type releaseNoticeBatch struct {
 	notices  []*wire.ReleaseNotice
 	done     chan struct{} // closed when the fields below are set
 	reply    wire.SucceedReply
 	timedOut bool
 }
 
-func (b *noticeBatches) add(node string, n *wire.ReleaseNotice) *noticeBatch {
+func (b *releaseNoticeBatches) add(node string, n *wire.ReleaseNotice) *releaseNoticeBatch {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.unsent == nil {
-		b.unsent = map[string]*noticeBatch{}
+		b.unsent = map[string]*releaseNoticeBatch{}
 	}
 	batch := b.unsent[node]
 	if batch == nil {
-		batch = &noticeBatch{done: make(chan struct{})}
+		batch = &releaseNoticeBatch{done: make(chan struct{})}
 		b.unsent[node] = batch
 	}
 	batch.notices = append(batch.notices, n)
@@ -113,7 +113,7 @@ func (b *noticeBatches) add(node string, n *wire.ReleaseNotice) *noticeBatch {
 }
 
 // take reports whether the caller is the first to take the batch, and must therefore send it.
-func (b *noticeBatches) take(node string, batch *noticeBatch) bool {
+func (b *releaseNoticeBatches) take(node string, batch *releaseNoticeBatch) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.unsent[node] != batch {
