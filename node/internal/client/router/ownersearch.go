@@ -26,9 +26,12 @@ const (
 // that takes longer than a TTL. A search asks all replicas at once, in the background.
 type ownerSearch struct {
 	running atomic.Bool
-	beganAt atomic.Int64  // time since boot
-	found   atomic.Uint64 // counts the relays that searches have found
+	beganAt atomic.Int64               // time since boot
+	found   atomic.Pointer[foundRelay] // by the last search that found a relay, or nil
 }
+
+// A foundRelay is a node that has reached an owner.
+type foundRelay struct{ node, owner string }
 
 // A pathProbe is the outcome of asking for the owner along one path.
 type pathProbe struct {
@@ -122,7 +125,7 @@ func (r *Router) useRelay(node, owner string) {
 		r.misses.Store(&misses{owner: candidates[0], count: i})
 		r.relayed.Store(true)
 		r.probeAt.Store(0)
-		r.ownerSearch.found.Add(1)
+		r.ownerSearch.found.Store(&foundRelay{node: node, owner: candidates[0]})
 	}
 }
 

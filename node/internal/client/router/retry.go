@@ -48,14 +48,10 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 	timeouts := 0             // number of attempts that timed out
 	pause := time.Duration(0) // The first hint is followed at once.
 	var silent []string       // the nodes that have not answered this request since one last did
-	relaysFound := uint64(0)  // by searches, when the last attempt began
+	known := r.ownerSearch.found.Load()
 	for attempt := r.firstAttempt; ; attempt = r.attempt {
 		// All requests share the target. Others that a live node refuses would always move the target on
 		// before this request's turn. So after two silences, the request takes its own round of the nodes.
-		// A relay that a search has found meanwhile outweighs those silences.
-		if found := r.ownerSearch.found.Load(); found != relaysFound {
-			relaysFound, silent = found, nil
-		}
 		var avoid []string
 		if len(silent) > 1 {
 			avoid = silent
@@ -67,6 +63,13 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 		// During a hand-over, the misses of live nodes must not send a long poll to a silent, dead node.
 		if peer.IsLongPoll(q) && len(silent) == 0 && r.isPoorGuess(node) {
 			node, relay = r.Likely(), false
+		}
+		// A relay that a search has found since the last attempt began is better than any guess.
+		if found := r.ownerSearch.found.Load(); found != known {
+			known = found
+			if found.owner == r.Likely() {
+				node, relay = found.node, true
+			}
 		}
 		q.Relay = relay
 		began := time.Now()
@@ -97,7 +100,7 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 				limit = r.rt.NextTimeout(limit)
 			}
 		}
-		if !callerGaveUp(ctx, q) && r.ownerSearch.found.Load() == relaysFound {
+		if !callerGaveUp(ctx, q) && r.ownerSearch.found.Load() == known {
 			r.Missed(node, relay, reply.GetHint() != "")
 		}
 		if reply.GetHint() != "" {
