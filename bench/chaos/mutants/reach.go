@@ -45,11 +45,11 @@ func reachMutants() []mutant {
 	}, {
 		name: "start-is-no-outage", pkg: expiry,
 		testPkg: scenarios, run: "TestOutage_RestartedVoters", check: "want the result of the first run",
-		from: "&Outages{owned: now}",
-		to:   "&Outages{owned: now + time.Hour}",
+		from: "&Outages{led: now}",
+		to:   "&Outages{led: now + time.Hour}",
 	}, {
 		name: "brief-owner-erases-outage", pkg: expiry,
-		testPkg: expiry, run: "TestOutages_SawOwner", check: "BriefOwner",
+		testPkg: expiry, run: "TestOutages_SawLeader", check: "BriefOwner",
 		from: "length = max(length, o.last.length)",
 		to:   "",
 	}, {

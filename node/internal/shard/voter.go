@@ -89,9 +89,9 @@ func (rep *Replica) noteCommitted() bool {
 
 // noteLeader records that the replica has a leader, and reads the membership if it may have changed.
 func (rep *Replica) noteLeader(now time.Duration) {
-	if m := rep.Machine(); m != nil && m.LastClaim().Term == rep.View().Term {
-		rep.outages.SawOwner(now, max(rep.rt.Config.ElectionTimeout, rep.rt.Timing().Failover))
-	}
+	m := rep.Machine()
+	claimed := m != nil && m.LastClaim().Term == rep.View().Term
+	rep.outages.SawLeader(now, max(rep.rt.Config.ElectionTimeout, rep.rt.Timing().Failover), claimed)
 	if rep.promises.NeedsMembers(rep.raft.LastChange(rep.local.ID, rep.ID)) && rep.readingMembers.CompareAndSwap(false, true) {
 		rep.rt.Tasks.Go(rep.readMembers) // Stops within an attempt's timeout.
 	}

@@ -11,7 +11,8 @@ import (
 // may still have to record finished jobs, which would otherwise run again.
 const maxOutageExtension = 10 * time.Second
 
-// An Outage is a time in which a replica knew of no owner.
+// An Outage is a time in which a replica had no leader. It ends only when a leader has claimed the shard,
+// but the wait for that claim is not part of its length, because the voters can make promises meanwhile.
 type Outage struct{ end, length time.Duration }
 
 // extensionEnd returns until when a session that nobody renews is kept after the outage. The owner recalls
@@ -24,30 +25,33 @@ func (o Outage) extensionEnd(s fsm.Session) time.Duration {
 	return o.end + min(s.TTL*4/5, maxOutageExtension)
 }
 
-// Outages records when a replica last saw an owner after a long time without. It is safe for concurrent
-// use.
+// Outages records a replica's last outage. It is safe for concurrent use.
 type Outages struct {
-	mu    sync.Mutex    // guards the fields below
-	owned time.Duration // the last call of SawOwner, or the replica's start
-	last  Outage
+	mu   sync.Mutex    // guards the fields below
+	led  time.Duration // the last call of SawLeader, or the replica's start
+	last Outage
+	open bool // no leader has claimed the shard since the last outage began
 }
 
-// NewOutages returns the record of a replica that starts at now. The time until its first owner counts as
+// NewOutages returns the record of a replica that starts at now. The time until its first leader counts as
 // an outage, because a restarted voter can make no promises before then.
-func NewOutages(now time.Duration) *Outages { return &Outages{owned: now} }
+func NewOutages(now time.Duration) *Outages { return &Outages{led: now} }
 
-// SawOwner records that the replica's leader has claimed the shard. A gap of more than failover between
-// calls is an outage.
-func (o *Outages) SawOwner(now, failover time.Duration) {
+// SawLeader records that the replica has a leader, and whether that leader has claimed the shard. A gap of
+// more than failover between calls is an outage.
+func (o *Outages) SawLeader(now, failover time.Duration, claimed bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if length := now - o.owned; length > failover {
-		if o.owned-o.last.end <= 2*failover { // The owner in between may have had no time to extend sessions.
+	if length := now - o.led; length > failover {
+		if o.led-o.last.end <= 2*failover { // The leader in between may have had no time to extend sessions.
 			length = max(length, o.last.length)
 		}
-		o.last = Outage{end: now, length: length}
+		o.last.length, o.open = length, true
 	}
-	o.owned = max(o.owned, now)
+	o.led = max(o.led, now)
+	if o.open {
+		o.last.end, o.open = o.led, !claimed
+	}
 }
 
 // Last returns the last outage, or zero.

@@ -5,20 +5,22 @@ import (
 	"time"
 )
 
-// An outage begins with the replica at the earliest, and a brief owner does not erase it.
-func TestOutages_SawOwner(t *testing.T) {
+// An outage lasts from the replica's start until a claim, and a brief owner does not erase it.
+func TestOutages_SawLeader(t *testing.T) {
 	for name, c := range map[string]struct {
-		owned []time.Duration
-		want  Outage
+		led       []time.Duration
+		claimedAt time.Duration
+		want      Outage
 	}{
-		"PromptStart":   {owned: []time.Duration{101}},
-		"LateStart":     {[]time.Duration{115, 116}, Outage{end: 115, length: 15}},
-		"BriefOwner":    {[]time.Duration{115, 116, 118}, Outage{end: 118, length: 15}},
-		"LaterFailover": {[]time.Duration{115, 116, 117, 118, 120}, Outage{end: 120, length: 2}},
+		"PromptStart":   {led: []time.Duration{101}},
+		"LateStart":     {led: []time.Duration{115, 116}, want: Outage{end: 115, length: 15}},
+		"LateClaim":     {led: []time.Duration{115, 116, 117, 118}, claimedAt: 117, want: Outage{end: 117, length: 15}},
+		"BriefOwner":    {led: []time.Duration{115, 116, 118}, want: Outage{end: 118, length: 15}},
+		"LaterFailover": {led: []time.Duration{115, 116, 117, 118, 120}, want: Outage{end: 120, length: 2}},
 	} {
 		o := NewOutages(100)
-		for _, now := range c.owned {
-			o.SawOwner(now, 1)
+		for _, now := range c.led {
+			o.SawLeader(now, 1, now >= c.claimedAt)
 		}
 		if got := o.Last(); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
