@@ -2,6 +2,7 @@ package shard
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -15,6 +16,7 @@ type sessionVoter struct {
 	promises       *expiry.Promises
 	readingMembers atomic.Bool
 	outages        *expiry.Outages
+	firstLeader    sync.Once
 }
 
 // Promise renews sessions at the local replica. It returns no answers if there is none, and no voter if
@@ -89,9 +91,14 @@ func (rep *Replica) noteCommitted() bool {
 
 // noteLeader records that the replica has a leader, and reads the membership if it may have changed.
 func (rep *Replica) noteLeader(now time.Duration) {
-	m := rep.Machine()
-	claimed := m != nil && m.LastClaim().Term == rep.View().Term
-	rep.outages.SawLeader(now, max(rep.rt.Config.ElectionTimeout, rep.rt.Timing().Failover), claimed)
+	m, view, failover := rep.Machine(), rep.View(), max(rep.rt.Config.ElectionTimeout, rep.rt.Timing().Failover)
+	rep.firstLeader.Do(func() {
+		if !view.Self {
+			rep.outages.StartedAsFollower(now, failover)
+		}
+	})
+	claimed := m != nil && m.LastClaim().Term == view.Term
+	rep.outages.SawLeader(now, failover, claimed)
 	if rep.promises.NeedsMembers(rep.raft.LastChange(rep.local.ID, rep.ID)) && rep.readingMembers.CompareAndSwap(false, true) {
 		rep.rt.Tasks.Go(rep.readMembers) // Stops within an attempt's timeout.
 	}
