@@ -148,14 +148,15 @@ func (s *taskSet) work(ctx, held context.Context, t *task.Task[int]) error {
 			return errors.New("cannot increment the counter")
 		}
 	}
-	s.increment(ctx, name, shard, t, func() { sleep(ctx, stopTime(t.Key)) })
+	s.increment(ctx, name, shard, t, func() { sleep(ctx, s.stopTime(t.Key)) })
 	return nil
 }
 
-// stopTime returns how long a run needs to stop. A few runs outlast the default DrainTimeout.
-func stopTime(key string) time.Duration {
+// stopTime returns how long a run needs to stop. A few runs outlast the default DrainTimeout, but
+// none for which the whole set would wait. A long recovery leaves less time for faults.
+func (s *taskSet) stopTime(key string) time.Duration {
 	switch draw := rand.IntN(10); {
-	case draw == 0 && key != "0":
+	case draw == 0 && key != "0" && s.name != changing:
 		return 12 * time.Second
 	case draw < 6:
 		return rand.N(2 * time.Second)
