@@ -7,6 +7,8 @@ updates:
       - /examples/kubernetes/check
       - /node/admin/browsertest
       - /node/discovery/grpcresolver
+      - /node/etcdapi
+      - /node/etcdapi/conformance
       - /node/fence/sqltest
     schedule:
       interval: weekly

@@ -1,0 +1,6 @@
+// Package conformance compares module etcdapi with etcd itself. OARLOCK_SEED selects 100 other
+// sequences of requests, starting at that seed.
+//
+// The folder nightly runs the clients and test suites of others through faults, and has the
+// benchmark. It needs the build tag nightly. docs/etcd.md has the commands.
+package conformance
