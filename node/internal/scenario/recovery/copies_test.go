@@ -26,7 +26,12 @@ func TestEphemeral_TwoCrashes(t *testing.T) {
 				c.Isolate(first)
 				c.Kill(first)
 				began := time.Now()
-				harness.AwaitReplicated(c.Cluster)
+				c.Await("voters in place of the lost node", func() bool {
+					time.Sleep(time.Second)
+					h, err := c.Nodes()[0].Health(t.Context())
+					hasReplicas := func(m node.MemberHealth) bool { return m.ID == planner.ID && m.Replicas > 0 }
+					return err == nil && h.FailureTolerance > 0 && !slices.ContainsFunc(h.Members, hasReplicas)
+				})
 				t.Logf("the replicas were rebuilt after %v", time.Since(began))
 				if took := time.Since(began); took > 20*time.Second {
 					t.Fatalf("the replicas were rebuilt after %v, want at most 20 s", took)

@@ -51,6 +51,7 @@ func TestRecover_OthersKeepServing(t *testing.T) {
 			}
 		}
 		c.Await("all tasks", func() bool { return running.Load() == keys })
+		c.AwaitSettled()
 		c.choose()
 		c.kill(c.pair...)
 		plan := c.plan(nil)
