@@ -39,7 +39,7 @@ func classes() map[any]map[string]string {
 		&node.Shard{}: {
 			"ID": local, "Owned": local, "Guarded": local, "In": local, "Stale": local,
 			"Get": reads, "List": reads, "Watch": reads, "History": reads, "Locks": reads, "Observe": reads, "Jobs": reads,
-			"LocksAfter": reads, "JobsAfter": reads, "CompleteJob": guarded,
+			"LocksAfter": reads, "JobsAfter": reads, "Base": reads, "JobsHeld": local, "CompleteJob": guarded,
 			"Put": guarded, "Delete": guarded, "CompareAndSwap": guarded, "Txn": guarded, "Update": guarded, "Add": guarded, "DeletePrefix": guarded,
 			"Lock": guarded, "TryLock": guarded, "RLock": guarded, "LockAll": guarded, "Semaphore": guarded, "SetPermits": guarded,
 			"ForceRelease": guarded, "RequestRevoke": guarded, "Campaign": guarded, "Lead": guarded, "RunOnce": guarded, "ForgetJob": guarded, "Session": guarded,
