@@ -3,6 +3,7 @@ package task_test
 import (
 	"context"
 	"errors"
+	"sync"
 	"testing"
 	"time"
 
@@ -89,5 +90,22 @@ func TestOldFormat(t *testing.T) {
 		})
 		f.stop(slow.node)
 		f.wantAnswer((slow.node+1)%3, slow.Key, "", "v")
+	})
+}
+
+// A request follows its key if the shard moves while the holder waits for the request's body.
+func TestOldForwarding_MoveBeforeBody(t *testing.T) {
+	withFleet(t, "", func(t *testing.T, f *fleet) {
+		f.oldForwarding = true
+		f.startAll()
+		holder, client := f.running(f.fill(1)[0]).node, harness.AddClient(f.Cluster)
+		f.open(client)
+		f.wantAnswer(client, "key-0", "!", "v!")
+		f.Delay(client, holder, 100*time.Millisecond, 0)
+		var request sync.WaitGroup
+		request.Go(func() { f.wantAnswer(client, "key-0", "!", "v!") })
+		time.Sleep(120 * time.Millisecond)
+		f.stop(holder)
+		request.Wait()
 	})
 }

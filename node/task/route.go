@@ -19,8 +19,14 @@ func (r route) Admit(key string) (node.Admission, bool) {
 	}
 	a := &admission{holder: h, key: key, users: 1}
 	// A waiting request outlives the hold and follows its key. A running request ends with its task.
-	return node.Admission{Hold: h.hold, Lost: context.Background(), Attach: a.attach, Leave: a.leave}, true
+	return node.Admission{Hold: uncheckedHold{h.hold}, Lost: context.Background(), Attach: a.attach, Leave: a.leave}, true
 }
+
+// An uncheckedHold leaves the check to Await. The hold can be handed over while a request's body is on
+// its way, and the forwarder could then only refuse the request instead of passing it on.
+type uncheckedHold struct{ node.Hold }
+
+func (uncheckedHold) Check() error { return nil }
 
 // Await runs before the middleware. It reports whether the request is answered on this node.
 func (route) Await(ctx context.Context) (stays bool) {
