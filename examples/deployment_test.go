@@ -76,7 +76,8 @@ func (d *deployment) start(name string, args ...string) *pod {
 	}
 	d.t.Cleanup(func() {
 		p.End(0)
-		if log, _ := os.ReadFile(p.log); d.t.Failed() || testing.Verbose() {
+		if d.t.Failed() || testing.Verbose() {
+			log, _ := os.ReadFile(p.log)
 			d.t.Logf("log of %s:\n%s", name, log)
 		}
 	})

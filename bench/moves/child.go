@@ -74,7 +74,8 @@ func (c *child) handle(q request) (seconds float64, err error) {
 
 func (c *child) open(ctx context.Context, q request) (err error) {
 	c.config = node.Config{Name: q.Bind, Dir: q.Dir, Bind: q.Bind, Join: q.Join, Ephemeral: true}
-	if s := q.Setting; q.Step == stepBootstrap {
+	s := q.Setting
+	if q.Step == stepBootstrap {
 		c.config.Bootstrap, c.config.Replicas, c.config.Shards = s.Replicas, s.Replicas, s.Shards
 	}
 	c.node, err = node.Open(ctx, c.config)

@@ -17,7 +17,8 @@ func (w *work) serveClients() (scheme string) {
 	l := &watchedListener{Listener: w.listener}
 	w.serving.Go(func() { // Stops in finishRequests.
 		defer l.used.Fire()
-		if err := w.server.ServeTLS(l, "", ""); !w.instance.Stopping() {
+		err := w.server.ServeTLS(l, "", "")
+		if !w.instance.Stopping() {
 			w.instance.Fail(fmt.Errorf("serve HTTPS at %v with the certificates of Server.TLSConfig: %w", l.Addr(), err))
 		}
 	})

@@ -235,7 +235,7 @@ func TestRecover_WithoutCopy(t *testing.T) {
 				client := c.adminClient()
 				_, err := client.PlanRecovery(t.Context(), nil)
 				harness.WantErr(t, "no options", err, node.ErrInvalid)
-				if _, err = client.PlanRecovery(t.Context(), &node.RecoveryOptions{Backup: strings.NewReader("junk")}); !errors.Is(err, node.ErrInvalid) {
+				if _, err := client.PlanRecovery(t.Context(), &node.RecoveryOptions{Backup: strings.NewReader("junk")}); !errors.Is(err, node.ErrInvalid) {
 					t.Errorf("got %v, want an error about the backup", err)
 				}
 				plan, err := client.PlanRecovery(t.Context(), o)

@@ -167,7 +167,8 @@ func (x *relay) write(data []byte) (err error) {
 }
 
 func (x *relay) act(step *wire.ForwardResponse) error {
-	switch control := http.NewResponseController(x.w); step.GetAction() {
+	control := http.NewResponseController(x.w)
+	switch step.GetAction() {
 	case wire.ForwardResponse_FLUSH:
 		return control.Flush()
 	case wire.ForwardResponse_SEND_BODY:
