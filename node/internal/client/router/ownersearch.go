@@ -25,9 +25,23 @@ const (
 // too, but it tries one node at a time and spends an attempt's timeout on each silent node. With five voters
 // that takes longer than a TTL. A search asks all replicas at once, in the background.
 type ownerSearch struct {
-	running atomic.Bool
-	beganAt atomic.Int64               // time since boot
-	found   atomic.Pointer[foundRelay] // by the last search that found a relay, or nil
+	running     atomic.Bool
+	beganAt     atomic.Int64               // time since boot
+	found       atomic.Pointer[foundRelay] // by the last search that found a relay, or nil
+	pausedUntil atomic.Int64               // time since boot; see backOff
+	pause       time.Duration              // the last one; only the running search uses it
+}
+
+// maxSearchPause is the longest pause between searches while a shard has no owner.
+const maxSearchPause = 8 * time.Second
+
+// backOff pauses the searches that are not urgent, after a search has found no path.
+func (s *ownerSearch) backOff(now, first time.Duration) {
+	if now-time.Duration(s.pausedUntil.Load()) > maxSearchPause { // The last failure was in another outage.
+		s.pause = 0
+	}
+	s.pause = syncx.Backoff(s.pause, first, maxSearchPause)
+	s.pausedUntil.Store(int64(now + s.pause))
 }
 
 // A foundRelay is a node that has reached an owner.
@@ -44,15 +58,16 @@ type pathProbe struct {
 // A search on behalf of a peer must use oneRelay, so that searches cannot keep starting each other.
 func (r *Router) findOwner(longest pathLength) {
 	s, now, timing := &r.ownerSearch, r.rt.Clock.Fast(), r.rt.Timing()
-	tooSoon := now-time.Duration(s.beganAt.Load()) < timing.SearchWave
+	urgent := longest == oneRelay || r.releasing.Load() > 0 // Other nodes are waiting for this node.
+	tooSoon := now-time.Duration(s.beganAt.Load()) < timing.SearchWave || !urgent && int64(now) < s.pausedUntil.Load()
 	pointless := r.via.Load() != nil || r.Local.Serving() != nil || len(r.Local.Replicas()) < 2
 	if tooSoon || pointless || !s.running.CompareAndSwap(false, true) {
 		return
 	}
 	s.beganAt.Store(int64(now))
-	// When an owner is slow, all nodes of a large cluster search at once. Unless others are waiting for
-	// this node, it then searches for one shard at a time, and rests in between.
-	sparing := timing.Crowded && longest == twoRelays && r.releasing.Load() == 0
+	// When an owner is slow, all nodes of a large cluster search at once. Each node therefore
+	// searches for one shard at a time, and rests in between.
+	sparing := timing.Crowded && !urgent
 	r.rt.Tasks.Go(func() { // Stops after the search and the rest, or with the node.
 		defer s.running.Store(false)
 		if !sparing {
@@ -103,6 +118,9 @@ func (r *Router) searchOwner(longest pathLength) {
 				r.useRelay(p.node, p.reply.GetIdentity().GetNode())
 			}
 		case <-ctx.Done():
+			if shortest == noPath {
+				r.ownerSearch.backOff(r.rt.Clock.Fast(), wave)
+			}
 			return
 		}
 	}

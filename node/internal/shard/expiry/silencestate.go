@@ -25,36 +25,40 @@ import (
 type silenceState uint8
 
 const (
-	// stateUndecided: no majority has answered, or the owner's own grant had not ended when it asked. The holder
-	// may trust the session, and the poll proves nothing. In all other states, a majority has answered and
-	// only promises can still give the holder trust.
+	// stateUndecided: no majority has answered, or the owner's own grant had not ended when it asked.
+	// The holder may trust the session, and the poll proves nothing. In all other states, a majority
+	// has answered and only promises can still give the holder trust.
 	stateUndecided silenceState = iota
 
 	// stateRenewed: some voter has heard the holder within the last TTL, and promises are running.
 	stateRenewed
 
-	// stateSilent: the promises of a majority had ended when the owner asked. That majority shares a voter with
-	// every accepted renewal, so the holder's trust has ended for good. This is the only state in which a poll
-	// expires a session.
+	// stateSilent: the promises of a majority had ended when the owner asked. That majority shares a
+	// voter with every accepted renewal, so the holder's trust has ended for good. This is the only
+	// state in which a poll expires a session.
 	stateSilent
 
-	// stateSilentAfterOutage: as stateSilent, but an outage may have caused the silence. The holder gets time to record
-	// its finished jobs. The owner begins a recall, which writes that time into the log.
+	// stateSilentAfterOutage: as stateSilent, but an outage may have caused the silence. The holder
+	// gets time to record its finished jobs. The owner begins a recall, which writes that time into
+	// the log.
 	stateSilentAfterOutage
 
-	// stateAssumed: promises are running, although no voter has heard the holder for a TTL. The holder may trust
-	// promises that a restarted or removed voter made. The owner begins a recall.
+	// stateAssumed: promises are running, although no voter has heard the holder for a TTL. The holder
+	// may trust promises that a restarted or removed voter made. The owner begins a recall.
 	stateAssumed
 
-	// stateAssumedBriefly: as stateAssumed, but the promises end too soon for a recall to gain anything.
+	// stateAssumedBriefly: as stateAssumed, but the promises end too soon for a recall to gain
+	// anything.
 	stateAssumedBriefly
 
-	// stateRecalling: the log has the first entry of a recall, but no majority is known to have applied it. The
-	// voters that lag may still accept a renewal, so the end of the promises is not final.
+	// stateRecalling: the log has the first entry of a recall, but no majority is known to have
+	// applied it. The voters that lag may still accept a renewal, so the end of the promises is not
+	// final.
 	stateRecalling
 
-	// stateRecalled: a majority has applied the first entry and refuses promises, so no renewal can extend their
-	// end. The owner moves its deadline to that end, and records the deadline in the second entry.
+	// stateRecalled: a majority has applied the first entry and refuses promises, so no renewal can
+	// extend their end. The owner moves its deadline to that end, and records the deadline in the
+	// second entry.
 	stateRecalled
 )
 
