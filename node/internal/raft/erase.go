@@ -2,7 +2,9 @@ package raft
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"path/filepath"
 	"sync/atomic"
 
 	"github.com/lni/dragonboat/v4/raftio"
@@ -46,6 +48,8 @@ func (h *Host) Erase(ctx context.Context, shard, replica uint64) error {
 	if err := h.removeData(shard, replica); err != nil {
 		return err
 	}
+	h.starting.Lock()
+	defer h.starting.Unlock()
 	// This replaces dragonboat's mark in the replica's directory.
 	h.erased.Store(Replica{shard, replica}, nil)
 	return h.dropDir(Replica{shard, replica})
@@ -54,6 +58,23 @@ func (h *Host) Erase(ctx context.Context, shard, replica uint64) error {
 func (h *Host) wasErased(id Replica) bool {
 	_, erased := h.erased.Load(id)
 	return erased
+}
+
+// markIfErased restores dragonboat's mark for an erased replica that is about to be started. Dragonboat
+// then refuses the replica, also after a restart.
+func (h *Host) markIfErased(id Replica) error {
+	if !h.wasErased(id) {
+		return nil
+	}
+	fs, dir := h.c.FS, h.dirOf(id)
+	if err := errors.Join(fs.MkdirAll(dir, 0o700), syncDir(fs, filepath.Dir(dir)), syncDir(fs, h.snapshots)); err != nil {
+		return err
+	}
+	if err := h.removeData(id.Shard, id.ID); err != nil {
+		return err
+	}
+	h.erased.Delete(id)
+	return nil
 }
 
 // needsNoSnapshot implements raftnet.Config.Has.

@@ -25,10 +25,9 @@ func (h *Host) dirOf(id Replica) string {
 	return filepath.Join(h.snapshots, fmt.Sprint(partPrefix, id.Shard%snapshotParts), fmt.Sprintf("snapshot-%d-%d", id.Shard, id.ID))
 }
 
-// dropDir removes the directory of an erased replica, and its parent if that is then empty.
+// dropDir removes the directory of an erased replica, and its parent if that is then empty. The caller
+// holds h.starting, because a starting replica may need the parent.
 func (h *Host) dropDir(id Replica) error {
-	h.starting.Lock() // A starting replica may need the parent.
-	defer h.starting.Unlock()
 	defer h.c.Uses.Begin().End()
 	dir := h.dirOf(id)
 	if err := h.c.FS.RemoveAll(dir); err != nil {

@@ -68,11 +68,11 @@ func TestHost_Erase_RemovesDirectory(t *testing.T) {
 	if err := errors.Join(h.Start(shard, FirstJoined, nil, false), h.Stop(shard), h.Erase(t.Context(), shard, FirstJoined)); err != nil {
 		t.Fatal(err)
 	}
-	if err := h.Start(shard, FirstJoined, nil, false); !errors.Is(err, ErrErased) {
-		t.Errorf("start the erased replica: got %v, want %v", err, ErrErased)
-	}
 	if got, err := filepath.Glob(filepath.Join(dir, "*", "*", partPrefix+"*")); err != nil || len(got) != 1 {
 		t.Errorf("got %q, %v, want only the directory of shard 1", got, err)
+	}
+	if err := h.Start(shard, FirstJoined, nil, false); !errors.Is(err, ErrErased) {
+		t.Errorf("start the erased replica: got %v, want %v", err, ErrErased)
 	}
 }
 
