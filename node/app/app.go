@@ -22,8 +22,8 @@ type App struct {
 	// Node is the service's node. The App shuts it down.
 	Node *node.Node
 	// Mux is served at --http, and to the nodes that forward requests. The App answers /readyz itself,
-	// unless Mux has a pattern for exactly that path and the shutdown has not begun. To add a route after
-	// the set-up, read this field again, because [App.Use] may replace it.
+	// unless Mux has a pattern for exactly that path and the shutdown has not begun. After the set-up, read
+	// this field again instead of keeping the pointer, because [App.Use] may replace it.
 	Mux *http.ServeMux
 	// Server serves Mux. Set its TLSConfig to serve HTTPS and HTTP/2 at --http. Middleware that wraps its
 	// Handler sees the client's connection, and runs on both nodes of a forwarded request; see [App.Use].

@@ -51,8 +51,9 @@ func TestApp_Use(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
+			var mux *http.ServeMux
 			url, _ := serveDev(t, func(_ context.Context, a *app.App) error {
-				mux := a.Mux
+				mux = a.Mux
 				if c.name == "OwnRouter" {
 					mux = http.NewServeMux()
 				}
@@ -67,6 +68,10 @@ func TestApp_Use(t *testing.T) {
 				a.Use(announce("b"))
 				return nil
 			})
+			mux.HandleFunc("/late", func(http.ResponseWriter, *http.Request) {})
+			if got := get(url + "/late").body; strings.Count(got, "a:false b:false") != 1 {
+				t.Errorf("a route that was added later: got %q, want the middleware once", got)
+			}
 			for path, want := range map[string]string{"/local/x": c.wantLocal, "/forward/x": c.wantForward, "/readyz": ""} {
 				if got := get(url + path).body; got != want {
 					t.Errorf("%s: got %q, want %q", path, got, want)

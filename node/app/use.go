@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"sync"
 
 	"github.com/oarlock/oarlock/node"
 )
@@ -16,6 +17,9 @@ import (
 // is sent, and the key's move waits for the request. The key function runs earlier, and must not depend
 // on it. Register the handler of Forward directly on Mux. Behind another router or wrapper, the middleware
 // would run on both nodes, so apply it there with [node.AfterForward] instead.
+//
+// A wrapper of Server.Handler runs before the middleware. What the wrapper answers itself, or passes to
+// another handler than Mux, is no route of Mux.
 func (a *App) Use(middleware func(http.Handler) http.Handler) {
 	if a.work.server != nil {
 		panic("app: Use was called after the set-up")
@@ -47,4 +51,13 @@ func (a *App) installMiddleware() {
 	reflect.ValueOf(a.Mux).Elem().Set(routes)
 	routes.SetZero()
 	entry.Handle("/", wrap(a.Mux))
+	outer := a.Server.Handler
+	guarded := sync.OnceValue(func() http.Handler { return wrap(outer) })
+	a.Server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, pattern := entry.Handler(r); pattern != "/" && pattern != "" { // A route was added to the old mux.
+			guarded().ServeHTTP(w, r)
+			return
+		}
+		outer.ServeHTTP(w, r)
+	})
 }

@@ -77,7 +77,10 @@ func TestForward_PeerLacksRoute(t *testing.T) {
 		f.startAll()
 		f.put("a", "v")
 		holder := f.awaitRun("a").node
-		f.replaceServer(holder, func(http.Handler) http.Handler { return http.NotFoundHandler() })
+		once := node.AfterForward(func(http.Handler) http.Handler {
+			return http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("middleware ran on a node that does not answer") })
+		})
+		f.replaceServer(holder, func(http.Handler) http.Handler { return once(http.NewServeMux()) })
 		if got := f.statusOf((holder+1)%3, "/a"); got != http.StatusServiceUnavailable {
 			t.Errorf("got %d, want 503", got)
 		}

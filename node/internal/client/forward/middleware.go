@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
+	"github.com/oarlock/oarlock/node/internal/client/forward/shared"
 )
 
 // A layer is middleware that runs on the node that answers a request.
@@ -90,7 +91,12 @@ func leadsToHandler(h http.Handler, r *http.Request) bool {
 		case *layer:
 			h = x.next
 		case *http.ServeMux:
-			h, _ = x.Handler(r)
+			var pattern string
+			h, pattern = x.Handler(r)
+			if pattern == "" {
+				// The forwarding node may try another node after this 404, so no middleware may run for it.
+				return shared.Untaken(r.Context())
+			}
 		default:
 			return false
 		}

@@ -180,3 +180,20 @@ func TestNode_Forward_LateResponse(t *testing.T) {
 		}
 	})
 }
+
+// A download whose handler returns at the loss of its shard does not look complete. An event stream does.
+func TestNode_Forward_NoSilentTruncation(t *testing.T) {
+	inEachWay(t, func(t *testing.T, c *nodetest.Cluster, s *site, front int) {
+		s.forward(c, serveStreams)
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		for _, protocol := range []string{http1, h2c} {
+			for kind, want := range map[string]string{"text/csv": "aborted", "text/event-stream": "data: a\n\n"} {
+				v := s.visitor(front, protocol, "/")
+				stream := v.open(v.request(http.MethodGet, nil, "Accept", kind))
+				wg.Go(func() { wantEnd(t, protocol+" "+kind, stream, want, 0, 2*time.Second) })
+			}
+		}
+		c.StepClock(0, 2*harness.OwnerLease)
+	})
+}

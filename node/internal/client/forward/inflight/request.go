@@ -1,6 +1,7 @@
 package inflight
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -34,13 +35,13 @@ type Request struct {
 	writer  writer
 	relayed bool
 
-	mu         sync.Mutex // guards the fields below
-	phase      phase
-	conn       *conn             // the hijacked connection while it is open
-	responding bool              // the final header was written
-	aborted    bool              // the end of the connection is scheduled
-	watched    []context.Context // the arguments of AbortWith
-	cleanups   []func() bool     // run when the request ends
+	mu       sync.Mutex // guards the fields below
+	phase    phase
+	conn     *conn // the hijacked connection while it is open
+	response responseKind
+	aborted  bool              // the end of the connection is scheduled
+	watched  []context.Context // the arguments of AbortWith
+	cleanups []func() bool     // run when the request ends
 }
 
 type phase int
@@ -50,6 +51,17 @@ const (
 	interrupted              // the handler runs, and can no longer wait for its client
 	detached                 // the handler has returned, and the hijacked connection is open
 	ended
+)
+
+type responseKind int
+
+const (
+	notBegun responseKind = iota
+	// openEnded looks complete to the client whenever the handler returns.
+	openEnded
+	// selfEnding may be left to its handler. It has a length or trailers, is an event stream, or began
+	// after the abort.
+	selfEnding
 )
 
 type requestKey struct{}
@@ -133,7 +145,9 @@ func (q *Request) Abort(cause error) {
 
 // Finish must be called when the handler has returned or panicked.
 func (q *Request) Finish() {
-	q.beginResponse()
+	if kind := q.beginResponse(selfEnding); kind == openEnded && !q.Hijacked() && q.Aborted() {
+		q.interrupt() // The handler may have stopped halfway, so the client must not see a clean end.
+	}
 	q.cancel(nil)
 	RemoveUploads(q.HTTP)
 	q.mu.Lock()
@@ -216,23 +230,25 @@ func (q *Request) expireDeadlines() error {
 	}
 	q.phase = interrupted
 	control, past := http.NewResponseController(q.writer.ResponseWriter), time.Now().Add(-time.Second)
-	if !q.responding {
+	if q.response == notBegun {
 		return control.SetReadDeadline(past)
 	}
 	return errors.Join(control.SetWriteDeadline(past), control.SetReadDeadline(past))
 }
 
-// beginResponse must be called before the final header is written.
-func (q *Request) beginResponse() {
+// beginResponse must be called before the final header is written. Only the first kind counts.
+func (q *Request) beginResponse(kind responseKind) (actual responseKind) {
 	q.mu.Lock()
-	late := q.phase == interrupted && !q.responding
-	q.responding = true
+	late := q.phase == interrupted && q.response == notBegun
+	actual = cmp.Or(q.response, kind)
+	q.response = actual
 	q.mu.Unlock()
 	if !late {
-		return
+		return actual
 	}
 	if q.HTTP.ProtoMajor == 1 { // The read deadline has canceled the context of the whole connection.
 		q.writer.Header().Set("Connection", "close")
 	}
 	q.after(answerTime, q.interrupt)
+	return actual
 }

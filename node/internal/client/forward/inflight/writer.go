@@ -115,10 +115,16 @@ func (w *writer) begin(status int) {
 		return
 	}
 	w.status = status
-	w.request.beginResponse()
-	mediaType, _, _ := strings.Cut(w.Header().Get("Content-Type"), ";")
-	if strings.EqualFold(strings.TrimSpace(mediaType), "text/event-stream") {
+	h := w.Header()
+	mediaType, _, _ := strings.Cut(h.Get("Content-Type"), ";")
+	switch {
+	case strings.EqualFold(strings.TrimSpace(mediaType), "text/event-stream"):
+		w.request.beginResponse(selfEnding)
 		w.request.trackEvents()
+	case status == http.StatusSwitchingProtocols, h["Content-Length"] != nil, h["Trailer"] != nil, w.request.Aborted():
+		w.request.beginResponse(selfEnding)
+	default:
+		w.request.beginResponse(openEnded)
 	}
 }
 

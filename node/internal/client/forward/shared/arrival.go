@@ -30,6 +30,12 @@ type arrivalKey struct{}
 // Arrived reports whether the request of ctx has come over a shared connection.
 func Arrived(ctx context.Context) bool { return ctx.Value(arrivalKey{}) != nil }
 
+// Untaken reports whether such a request is still on its way to a handler of Forward.
+func Untaken(ctx context.Context) bool {
+	a, ok := ctx.Value(arrivalKey{}).(*Arrival)
+	return ok && !a.taken.Load()
+}
+
 // Take returns the arrival of a request to the first handler that asks, and otherwise nil. It restores
 // the headers that the middleware on this node was not meant to see.
 func Take(w http.ResponseWriter, r *http.Request) *Arrival {

@@ -81,7 +81,7 @@ func (s *Server) offer(conn net.Conn, l *port.Listener) {
 	c.mux = mux.New(conn, c.accept)
 	defer c.mux.Close()
 	here, there := net.Pipe()
-	if !l.Offer(&placeholder{there, c, conn.RemoteAddr()}) {
+	if !l.Offer(&placeholder{Conn: there, shared: c, remote: conn.RemoteAddr()}) {
 		return
 	}
 	var wg sync.WaitGroup
@@ -91,9 +91,7 @@ func (s *Server) offer(conn net.Conn, l *port.Listener) {
 	var answered syncx.Signal
 	wg.Go(func() { // Stops when either side closes the pipe.
 		_, _ = io.WriteString(here, placeholderRequest)
-		if n, _ := io.Copy(io.Discard, here); n == 0 { // The server was closed.
-			c.mux.Close()
-		} else {
+		if n, _ := io.Copy(io.Discard, here); n > 0 {
 			answered.Fire()
 		}
 	})
@@ -177,8 +175,24 @@ func (c *serverConn) runWorker(s *mux.Stream) {
 // A placeholder is the server's end of the pipe.
 type placeholder struct {
 	net.Conn
-	local, remote net.Addr
+	shared   *serverConn
+	remote   net.Addr
+	answered atomic.Bool
 }
 
-func (p *placeholder) LocalAddr() net.Addr  { return p.local }
+func (p *placeholder) LocalAddr() net.Addr  { return p.shared }
 func (p *placeholder) RemoteAddr() net.Addr { return p.remote }
+
+func (p *placeholder) Write(b []byte) (int, error) {
+	p.answered.Store(true)
+	return p.Conn.Write(b)
+}
+
+// Close without an answer means that the server was closed. The shared connection must end first. A
+// canceled handler could otherwise return, and its partial response would look complete.
+func (p *placeholder) Close() error {
+	if !p.answered.Load() {
+		p.shared.mux.Close()
+	}
+	return p.Conn.Close()
+}
