@@ -105,6 +105,9 @@ func TestNode_Forward_LossEndsConnections(t *testing.T) {
 			case r.Method == http.MethodPost:
 				_, _ = io.Copy(io.Discard, r.Body)
 			default:
+				// The first flush of a ReverseProxy waits for a mutex, which would stop virtual time.
+				_, _ = w.Write(make([]byte, 16<<10))
+				time.Sleep(time.Millisecond)
 				_, _ = io.Copy(w, rand.Reader)
 			}
 		}, hideController)
