@@ -107,7 +107,8 @@ func TestDelete_FinishesAfterFailover(t *testing.T) {
 						if kind == "Range" {
 							_, _ = c.client.Delete(ctx, "k/", clientv3.WithPrefix())
 						} else {
-							_, _ = c.client.Revoke(ctx, lease)
+							// clientv3 would repeat the request, and so finish the deletion itself.
+							_, _ = pb.NewLeaseClient(c.client.ActiveConnection()).LeaseRevoke(ctx, &pb.LeaseRevokeRequest{ID: int64(lease)})
 						}
 					}()
 					must(first.Recv())

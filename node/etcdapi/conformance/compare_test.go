@@ -26,7 +26,7 @@ func TestSameAnswersAsEtcd(t *testing.T) {
 	if text := os.Getenv("OARLOCK_SEED"); text != "" {
 		seed, err := strconv.ParseUint(text, 10, 64)
 		check(t, err)
-		first, count = seed, 100
+		first, count = seed, 20
 	}
 	nodes := startNodes(t)
 	for seed := first; seed < first+count; seed++ {

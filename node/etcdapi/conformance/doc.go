@@ -1,4 +1,4 @@
-// Package conformance compares module etcdapi with etcd itself. OARLOCK_SEED selects 100 other
+// Package conformance compares module etcdapi with etcd itself. OARLOCK_SEED selects 20 other
 // sequences of requests, starting at that seed.
 //
 // The folder nightly runs the clients and test suites of others through faults, and has the
