@@ -52,6 +52,8 @@ func TestPromises_RefuseUninformed(t *testing.T) {
 		{"a restart", func() { o.promises.Load(o.machine) }, wire.RenewReply_PROMISED},
 		{"the release", force, wire.RenewReply_RECALLED},
 		{"a renewal at the owner", renewAtOwner, wire.RenewReply_PROMISED},
+		{"a snapshot", func() { o.promises.Restore(o.machine) }, wire.RenewReply_RECALLED},
+		{"another renewal at the owner", renewAtOwner, wire.RenewReply_PROMISED},
 	} {
 		step.do()
 		got := []wire.RenewReply_Answer{wire.RenewReply_PROMISED}

@@ -7,7 +7,7 @@ import (
 
 // This file serves the holders of release 0.5.0, which renew at the voters but read no grant lists.
 
-// RefuseUninformed withdraws the promises among answers to sessions that have lost a grant by force. Only
+// RefuseUninformed withdraws the promises among answers to sessions that may have lost a grant by force. Only
 // an owner can tell such a holder about the release, so the holder must renew there or lose its session.
 func (p *Promises) RefuseUninformed(refs []*wire.SessionRef, answers []wire.RenewReply_Answer) {
 	p.mu.Lock()

@@ -67,14 +67,20 @@ func NewPromises(clock env.Clock) *Promises {
 	}
 }
 
-// Load reads the sessions of a state machine that was opened or restored. It keeps their promises.
-func (p *Promises) Load(m *fsm.Machine) {
+// Load reads the sessions of a state machine that was opened.
+func (p *Promises) Load(m *fsm.Machine) { p.load(m, false) }
+
+// Restore reads the sessions after a snapshot has replaced the state. It keeps their promises. The skipped
+// entries may include forced releases, so holders that read no grant lists must renew at the owner once.
+func (p *Promises) Restore(m *fsm.Machine) { p.load(m, true) }
+
+func (p *Promises) load(m *fsm.Machine, needsOwner bool) {
 	applied, live := m.LastToken(), map[fsm.Token]promise{}
 	unread := map[fsm.Token]unreadList{}
 	for s := range m.Sessions {
 		live[s.ID] = promise{refused: !takesPromises(s)}
 		// The state does not say which sessions have lost a grant by force.
-		unread[s.ID] = unreadList{GrantList: listGrants(m, s.ID)}
+		unread[s.ID] = unreadList{GrantList: listGrants(m, s.ID), needsOwner: needsOwner}
 	}
 	p.enabled.Store(m.Version() >= base.PromiseFormat)
 	p.mu.Lock()
