@@ -86,8 +86,12 @@ func (c *cluster) measureStart() {
 // measureMoves lets a child take a step, and times the pauses of the keys that move.
 func (c *cluster) measureMoves(name string, s step, child int) {
 	c.ask(stepMoves, c.Running()...)
+	started := c.ask(stepCount, c.Running()...).Started
 	began := time.Now()
 	c.ask(s, child)
+	for c.err == nil && c.ask(stepCount, c.Running()...).Started == started { // The first move may take a while.
+		time.Sleep(10 * time.Millisecond)
+	}
 	c.awaitRunning(c.setting.Tasks, settleTime)
 	changes := c.ask(stepMoves, c.Running()...).Changes
 	if len(changes) == 0 {
