@@ -3,6 +3,8 @@ package raft
 import (
 	"context"
 	"sync/atomic"
+
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // A replica's backlog is the part of its leader's log that the replica lacks. Dragonboat sends the
@@ -58,8 +60,12 @@ func (h *Host) prepareSource(ctx context.Context, s *sender, next uint64) catchU
 	// Dragonboat expects a snapshot that covers the compacted entries, and panics if there is none.
 	// The request fails if nothing was applied since the last snapshot, which is then recent enough.
 	_ = h.Cut(ctx, s.id.Shard, keepAll)
-	if s.snapshot.Load() < next {
-		return fromLog
+	// The request also fails while another snapshot is being recorded.
+	for attempts := 1; s.snapshot.Load() < next; attempts++ {
+		if attempts == stateAttempts || !syncx.Sleep(ctx, h.c.Election()/2) {
+			return fromLog
+		}
+		_ = h.Cut(ctx, s.id.Shard, keepAll)
 	}
 	return fromState
 }

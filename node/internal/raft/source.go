@@ -32,6 +32,8 @@ const (
 	phaseElections = 3
 	// logElections is how long a decision for the log outlasts its last use, in election timeouts.
 	logElections = 3
+	// stateAttempts is how often in a row the state may fail to get through before the log is used.
+	stateAttempts = 3
 )
 
 // A sourceChoice chooses the source for those replicas of one group that are far behind. Dragonboat
@@ -46,6 +48,7 @@ type sourceChoice struct {
 	deadline  time.Time // of the phases comparing and offering
 	subject   uint64    // the next index of the replica that those phases concern
 	nextOffer time.Time
+	failures  int // of streams, since the last decision for the log
 	// Until logUntil, the log is sent to replicas that need logFrom or a later index.
 	logFrom  uint64
 	logUntil time.Time
@@ -100,13 +103,17 @@ func (c *sourceChoice) beginStream(snapshot uint64) (end func(arrived bool)) {
 	return func(arrived bool) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		from := uint64(firstIndex)
-		if arrived {
+		switch {
+		case arrived:
 			// The receiver gets what was written meanwhile from the log, however much that is. In a
 			// busy shard it might otherwise be sent one state after another.
-			from = snapshot + 1
+			c.useLogLocked(snapshot+1, time.Now())
+		case c.failures+1 < stateAttempts:
+			c.failures++
+			c.phase = noTransfer
+		default:
+			c.useLogLocked(firstIndex, time.Now())
 		}
-		c.useLogLocked(from, time.Now())
 	}
 }
 
@@ -115,5 +122,6 @@ func (c *sourceChoice) enterLocked(p transferPhase) {
 }
 
 func (c *sourceChoice) useLogLocked(from uint64, since time.Time) {
+	c.failures = 0
 	c.phase, c.logFrom, c.logUntil = noTransfer, from, since.Add(logElections*c.election())
 }

@@ -40,7 +40,9 @@ func TestSourceChoice(t *testing.T) {
 		"NewReplicaBesideAStream":  {[]step{stateWins, streams, pause, pause}, firstIndex, notYet},
 		"NewReplicaAfterAStream":   {[]step{stateWins, arrives}, firstIndex, undecided},
 		"WrittenDuringTheStream":   {[]step{stateWins, arrives}, snapshot + 1, fromLog},
-		"StreamFails":              {[]step{stateWins, fails}, firstIndex, fromLog},
+		"StreamFails":              {[]step{stateWins, fails, fails}, firstIndex, undecided},
+		"StreamKeepsFailing":       {[]step{stateWins, fails, fails, fails}, firstIndex, fromLog},
+		"ArrivalResetsFailures":    {[]step{fails, fails, arrives, fails}, firstIndex, undecided},
 		"StreamOvertakesADecision": {[]step{streams, stateWins}, subject, fromLog},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -74,7 +74,7 @@ func TestCatchUp_SendsWhatIsSmaller(t *testing.T) {
 		"Restarted":    {missedMiB: 4, restart: true, wantStates: 1, wantMiB: 1, within: time.Second},
 		"Partitioned":  {missedMiB: 4, wantStates: 1, wantMiB: 1, within: 2 * time.Second},
 		"LargeState":   {stateMiB: 13, missedMiB: 13, restart: true, wantMiB: 18, within: 300 * time.Millisecond},
-		"StateRefused": {missedMiB: 4, lowDisk: true, wantStates: 1, wantMiB: 9, within: 5 * time.Second},
+		"StateRefused": {missedMiB: 4, lowDisk: true, wantStates: 3, wantMiB: 9, within: 15 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runFleet(t, fleetOptions{nodes: 3, shards: 1}, func(t *testing.T, f *fleet) {
