@@ -35,17 +35,23 @@ func putUnless(ctx context.Context, n *node.Node, d taskstore.Definition, c node
 	return err
 }
 
-// define creates a set that does not exist. It waits for a quorum until ctx ends.
-func define(ctx context.Context, n *node.Node, name string, d taskstore.Definition) error {
+// define creates a set that does not exist. It waits for a quorum until ctx ends, or returns the
+// definition that another node knows.
+func define(ctx context.Context, n *node.Node, name string, d taskstore.Definition) (borrowed []byte, err error) {
 	for key := keyspace.TaskSets + name; ; {
 		// The read also waits until the node has joined, and so knows the cluster's format.
-		record, err := taskstore.GetOrZero(ctx, n.Shard(keyspace.TaskSets), key)
+		read, cancel := context.WithTimeout(ctx, n.RequestTimeout())
+		record, err := taskstore.GetOrZero(read, n.Shard(keyspace.TaskSets), key)
+		cancel()
 		if err == nil && record.Mod == 0 {
 			err = putUnless(ctx, n, storable(n, d, taskstore.Definition{}), node.KeyExists(key))
 		}
 		transient := errors.Is(err, node.ErrNoQuorum) || errors.Is(err, node.ErrUnknown)
 		if !transient || errors.Is(err, node.ErrClosed) || ctx.Err() != nil {
-			return err
+			return nil, err
+		}
+		if known := askForDefinition(ctx, n, name); known != nil {
+			return known, nil
 		}
 		syncx.Sleep(ctx, retryInterval) // If ctx ends, the next read reports its cause.
 	}
@@ -148,7 +154,10 @@ func (s *localSet) watchDefinition() error {
 		if err != nil {
 			return err
 		}
+		s.placing.Lock()
+		s.definition.Store(&e.Record.Value)
 		s.place(p, d.PerKey && p == nil)
+		s.placing.Unlock()
 		stop := context.AfterFunc(routeOf(s.n, p).Life(), func() { cancel(node.ErrClosed) }) // Runs at most once.
 		defer stop()
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
@@ -47,6 +48,9 @@ type localSet struct {
 	rerouted  syncx.Notifier            // fires when the holder of a key may have changed
 	running   atomic.Bool               // Run has been called and has not returned
 
+	placing    sync.Mutex             // held to change definition and placement
+	definition atomic.Pointer[[]byte] // the last known value of the stored definition
+
 	leftovers leftovers
 	counters  counters
 	failing   atomic.Pointer[failingList] // nil until the admin API has found a failing task
@@ -57,17 +61,20 @@ type localSet struct {
 //
 // Open waits for a quorum until ctx ends, and ctx bounds only that wait. It returns node.ErrInvalid
 // for a bad argument or options that do not fit together, and otherwise the errors of node.Shard.Put.
-// It can be repeated after any error.
+// It can be repeated after any error. If the shard with the sets' definitions stays without a quorum,
+// Open takes the definition from another node that has opened the set.
 func Open[T any](ctx context.Context, n *node.Node, name string, opts *Options) (*Set[T], error) {
 	o := *cmp.Or(opts, &Options{})
+	var borrowed []byte
 	err := validate(n, name, o)
 	if err == nil {
-		err = define(ctx, n, name, o.definition())
+		borrowed, err = define(ctx, n, name, o.definition())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open task set %.200q: %w", name, err)
 	}
 	local := openLocal(n, name)
+	local.borrow(borrowed)
 	codec.WarnOfDropped[T](nil, local.log, "value")
 	return &Set[T]{local: local, opts: o.withDefaults()}, nil
 }
@@ -85,8 +92,9 @@ func openLocal(n *node.Node, name string) *localSet {
 		bridge.AwaitOnStop(n, s.awaitLeftovers)
 		n.AddDrainCheck(s.checkLeftovers)
 		_, _ = n.Answer(bridge.TaskTopic(name), s.answer) // The topic is valid, and reserved for this set.
-		s.rt.Tasks.Go(s.followPlacement)                  // Stops with the node.
-		s.rt.Tasks.Go(s.followHolders)                    // Stops with the node.
+		_, _ = n.Answer(definitionTopic+name, s.lendDefinition)
+		s.rt.Tasks.Go(s.followPlacement) // Stops with the node.
+		s.rt.Tasks.Go(s.followHolders)   // Stops with the node.
 	}
 	return s
 }

@@ -1,16 +1,20 @@
 package recovery_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
+	"github.com/oarlock/oarlock/node/task"
 )
 
 // Two ephemeral nodes of a shard crash 20 s apart, and no shard stops.
@@ -84,5 +88,32 @@ func TestStoppedShard_SurvivesRollout(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		c.recover(nil)
 		c.wantRecord("tail")
+	})
+}
+
+// A new node runs the tasks of working shards while the shard with the sets' definitions is stopped.
+func TestStoppedShard_NewNodeRunsTasks(t *testing.T) {
+	run(t, 5, &nodetest.Options{Shards: 4, Config: ephemeral}, func(t *testing.T, c *outage) {
+		for i, n := range c.Nodes() {
+			set, err := task.Open[int](t.Context(), n, "tenants", nil)
+			c.must(err)
+			for k := range 8 {
+				c.must(set.Put(t.Context(), fmt.Sprint(i, k), k))
+			}
+		}
+		replicas := c.Replicas(c.node().Shard(keyspace.TaskSets).ID())
+		c.kill(replicas[1:]...)
+		n := c.Node(c.Add(func(cfg *node.Config) { cfg.Join = []string{c.Addr(replicas[0])} }))
+		set, err := task.Open[int](harness.Within(t, time.Minute), n, "tenants", nil)
+		c.must(err)
+		var ran atomic.Bool
+		c.background(func(ctx context.Context) {
+			_ = set.Run(ctx, func(ctx context.Context, _ *task.Task[int]) error {
+				ran.Store(true)
+				<-ctx.Done()
+				return nil
+			})
+		})
+		c.Await("a task on the new node", ran.Load)
 	})
 }
