@@ -29,8 +29,9 @@ const (
 
 // An arrival is the planned move of one key to this node.
 type arrival struct {
-	state  arrivalState // guarded by arrivals.mu
-	cancel context.CancelFunc
+	state   arrivalState // guarded by arrivals.mu
+	lastRun *run         // the latest run that may use what was prepared; guarded by arrivals.mu
+	cancel  context.CancelFunc
 }
 
 type arrivals struct {
@@ -42,10 +43,10 @@ type arrivals struct {
 
 // followAssignment starts, stops or prepares a key as the plan says.
 func (w *worker) followAssignment(key string) {
-	w.updateArrival(key)
 	if h := w.holderOf(key); h != nil {
 		h.reconcile(key)
 	}
+	w.updateArrival(key)
 }
 
 func (w *worker) updateArrival(key string) {
@@ -59,11 +60,11 @@ func (w *worker) updateArrival(key string) {
 	case assignment.Holder == self && a.state != preparing:
 		a.state = arrived
 	default:
-		a.cancel()
+		w.endArrivalLocked(a)
 		delete(w.arrivals.byKey, key)
 	}
 	if assignment.Next == self && w.arrivals.byKey != nil {
-		ctx, cancel := context.WithCancel(w.life)
+		ctx, cancel := context.WithCancel(context.WithoutCancel(w.life))
 		a := &arrival{cancel: cancel}
 		w.arrivals.byKey[key] = a
 		w.background.Go(func() { // Stops with ctx, once Prepare has returned.
@@ -76,7 +77,33 @@ func (w *worker) updateArrival(key string) {
 func (w *worker) endArrivals() {
 	w.arrivals.mu.Lock()
 	defer w.arrivals.mu.Unlock()
+	for _, a := range w.arrivals.byKey {
+		w.endArrivalLocked(a)
+	}
 	w.arrivals.byKey = nil
+}
+
+// keepPrepared makes the context of a finished Prepare outlast a run of its key.
+func (w *worker) keepPrepared(r *run) {
+	w.arrivals.mu.Lock()
+	defer w.arrivals.mu.Unlock()
+	if a := w.arrivals.byKey[r.supervisor.key]; a != nil && a.state != preparing {
+		a.lastRun = r
+	}
+}
+
+// endArrivalLocked ends the context of Prepare, but not before the key's run has ended.
+func (w *worker) endArrivalLocked(a *arrival) {
+	r := a.lastRun
+	if r == nil {
+		a.cancel()
+		return
+	}
+	w.background.Go(func() { // Stops with the run.
+		<-r.ctx.Done()
+		<-r.stop.ended.Done()
+		a.cancel()
+	})
 }
 
 func (w *worker) prepare(ctx context.Context, key string) {
@@ -117,7 +144,7 @@ func (w *worker) tryClaim(ctx context.Context, key string, revision node.Revisio
 		return err
 	}
 	defer w.arrivals.claiming.release()
-	if w.leaving.Load() || w.holderOf(key) == nil {
+	if w.leaving.Load() || w.life.Err() != nil || w.holderOf(key) == nil {
 		return errCannotClaim
 	}
 	var txn node.Txn

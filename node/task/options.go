@@ -43,7 +43,7 @@ type Options struct {
 	// A new key is not prepared either, so a task must also work without Prepare.
 	//
 	// The context ends if the move is called off, or happens before Prepare has returned. Otherwise it
-	// ends when the key begins to leave this node again.
+	// ends when the key has left this node again, and its last run here has returned.
 	Prepare func(ctx context.Context, key string) error
 
 	// OnDemand starts a key that is not in the set with its first request, and with the zero value.

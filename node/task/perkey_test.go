@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/task"
 )
 
 // awaitCounts waits until the nodes that run any of the keys have these numbers of them, in rising
@@ -127,5 +128,34 @@ func TestPerKey_WaitsForGate(t *testing.T) {
 		}
 		must(t, gate.Unlock(t.Context()))
 		f.awaitRun("a")
+	})
+}
+
+// What Prepare has loaded stays until the key's last run on the node has returned.
+func TestPerKey_PrepareOutlastsRun(t *testing.T) {
+	withFleet(t, perKey, func(t *testing.T, f *fleet) {
+		contexts := make(chan context.Context, 2)
+		f.opts.Prepare = func(ctx context.Context, _ string) error {
+			contexts <- ctx
+			return nil
+		}
+		batch, release := context.WithCancel(t.Context())
+		defer release()
+		f.work = func(ctx context.Context, k *task.Task[string]) error {
+			<-ctx.Done()
+			if f.starts(k.Key) == 2 {
+				<-batch.Done()
+			}
+			return nil
+		}
+		f.start(0)
+		keys := f.fill(2)
+		f.start(1)
+		f.awaitCounts(keys, 1, 1)
+		prepared := <-contexts
+		harness.WantErr(t, "HandOver", f.Node(1).HandOver(harness.Within(t, 2*time.Second)), context.DeadlineExceeded)
+		harness.WantErr(t, "the context during the last batch", prepared.Err(), nil)
+		release()
+		f.Await("the end of the context", func() bool { return prepared.Err() != nil })
 	})
 }

@@ -63,6 +63,7 @@ func (s *supervisor) begin() *run {
 	if lock != nil {
 		r.adoptLocked(lock)
 		s.holder.runner.worker.yieldOnRevoke(r, lock)
+		s.holder.runner.worker.keepPrepared(r)
 	}
 	s.current = r
 	s.changed.Notify()
