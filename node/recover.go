@@ -40,7 +40,7 @@ type RecoveryPlan struct {
 // A RecoveryNode is a node in a [RecoveryPlan].
 type RecoveryNode struct {
 	ID   string `json:"id"`
-	Name string `json:"name,omitempty"` // empty if gossip has forgotten the node
+	Name string `json:"name,omitempty"` // empty if no member remembers the node
 }
 
 // ShardRecovery says how a stopped shard continues.
@@ -71,7 +71,7 @@ func (n *Node) PlanRecovery(ctx context.Context, o *RecoveryOptions) (RecoveryPl
 	}
 	out := RecoveryPlan{Remove: []RecoveryNode{}, Shards: []ShardRecovery{}, Consequences: []string{}, Confirmation: plan.Confirmation()}
 	for _, id := range plan.Expel {
-		out.Remove = append(out.Remove, RecoveryNode{id, n.peers.Name(id)})
+		out.Remove = append(out.Remove, RecoveryNode{id, plan.Names[id]})
 	}
 	for _, x := range plan.Steps {
 		source := RecoveryNode{x.Source.Node, n.peers.Name(x.Source.Node)}
@@ -172,7 +172,7 @@ func recoveryConsequences() []string {
 		"The removed nodes can never return. If they are only partitioned, they keep granting locks and running jobs, and only fencing stops their effects. Make sure that they are gone.",
 		"The tokens and revisions of these shards continue above all earlier ones, with 19 digits. Their history is dropped, and watches must list again.",
 		"All holds in these shards are lost. Those that a copy knows are waited out for their TTL and lock-delay. Others are only fenced.",
-		"Jobs, schedules and alarms of these shards are held until you resume jobs. Those whose completion was lost run again, unless you mark them complete. Tasks run at once.",
+		"Jobs, schedules and alarms of these shards are held until you resume jobs. Those whose completion was lost run again, unless you mark them complete. Tasks are not held, and run once their former holds have been waited out.",
 		"If writes were lost, messages between entities of these shards and other shards may be lost or take effect twice.",
 		"Unique IDs from these shards jump to 19 digits. If writes were lost, IDs may repeat with NoJump or on clients before release 0.6.0, and your own counters go back.",
 	}

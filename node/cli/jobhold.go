@@ -37,11 +37,20 @@ func (r *run) remindOfHold() {
 		jobs, _ := r.client.HeldJobs(ctx)
 		status.JobsHeld = len(jobs) > 0 || slices.ContainsFunc(schedules.Items, func(s admin.Schedule) bool { return s.Held })
 	}
-	if status.JobsHeld && err == nil && status.Restored == nil {
-		r.log.line(recoveryHoldReminder)
+	if err != nil { // The cause of the hold is unknown.
+		r.log.jobHold(status.JobsHeld)
 		return
 	}
-	r.log.jobHold(status.JobsHeld)
+	r.log.jobHoldOf(status)
+}
+
+// jobHoldOf is jobHold, but tells a recovery from a restore.
+func (s *stream) jobHoldOf(status admin.Status) {
+	if status.JobsHeld && status.Restored == nil {
+		s.line(recoveryHoldReminder)
+		return
+	}
+	s.jobHold(status.JobsHeld)
 }
 
 func (s *stream) jobHold(held bool) {

@@ -69,7 +69,7 @@ func (r *run) recoverShards(f recoverFlags) error {
 	if err := r.client.Recover(r.ctx, f.confirmation, o); err != nil {
 		return err
 	}
-	return r.done("Recovered. The wait command returns once the shards have all their replicas.")
+	return r.done("Recovered. Each of these shards begins with one replica. The status command shows when a node may fail again.")
 }
 
 func (s *stream) recoveryPlan(plan node.RecoveryPlan) {

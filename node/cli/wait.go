@@ -42,7 +42,7 @@ If --url has several nodes, each of them that answers must have caught up.`,
 			s, silent, err := r.settled(available)
 			if s.JobsHeld && !reminded {
 				p.clear()
-				r.log.jobHold(true)
+				r.log.jobHoldOf(s)
 				reminded = true
 			}
 			switch {

@@ -35,7 +35,8 @@ type Options struct {
 // A Plan says what a recovery does.
 type Plan struct {
 	Expel []string
-	Steps []Step // by shard
+	Names map[string]string // of the nodes in Expel
+	Steps []Step            // by shard
 }
 
 // A Step is the recovery of one shard.
@@ -123,7 +124,7 @@ func (s *Service) checkComplete(v survey) error {
 }
 
 func (s *Service) plan(v survey, o Options) (Plan, error) {
-	var p Plan
+	p := Plan{Names: v.names()}
 	var lacking []int
 	for _, x := range v.stopped() {
 		step := Step{Stopped: x, From: v.epoch(x.Shard), Origin: FromNothing}

@@ -38,7 +38,8 @@ type reportRequest struct {
 type report struct {
 	Layouts  []*wire.ReplicaSet
 	Expelled []string
-	Reached  []string // the probed nodes that have answered
+	Reached  []string          // the probed nodes that have answered
+	Names    map[string]string // of the probed nodes, which a new member has never met
 	Format   uint32
 	// HasRoom means that the node may store more, and is not about to stop.
 	HasRoom bool
@@ -59,6 +60,10 @@ func (s *Service) report(ctx context.Context, q reportRequest) (report, error) {
 		s.sparesWanted.Store(true)
 	}
 	r := report{Reached: s.probe(ctx, q.Probe), Format: s.Dir.OfferedFormat(s.Runtime), HasRoom: s.hasRoom()}
+	r.Names = map[string]string{}
+	for _, id := range q.Probe {
+		r.Names[id] = s.Peers.Name(id)
+	}
 	// The layouts come first, so that no report has a new group without its seed.
 	r.Layouts, r.Expelled = s.Cluster.Layouts(), s.Dir.State().Recovery.Expelled
 	copies, err := s.copies()

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -61,6 +62,17 @@ func (v survey) add(node string, r report) {
 }
 
 func (v survey) epoch(id int) uint64 { return owner.Epoch(v.layouts[id].GetGeneration()) }
+
+// names returns the names of the probed nodes, as far as any member knows them.
+func (v survey) names() map[string]string {
+	all := map[string]string{}
+	for _, r := range v.reports {
+		for id, name := range r.Names {
+			all[id] = cmp.Or(all[id], name)
+		}
+	}
+	return all
+}
 
 // survivors returns the nodes that have or may get replicas. Those with room come first.
 func (v survey) survivors() []string {
