@@ -53,7 +53,7 @@ func run(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }() // The result does not depend on this.
 	var routes []*route
 	for _, release := range slices.Compact([]string{"", o.release}) {
 		binary, err := build(ctx, dir, release)

@@ -18,7 +18,7 @@ func measure(ctx context.Context, s setting) (result, error) {
 	if err != nil {
 		return result{}, err
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }() // The result does not depend on this.
 	successor := s.Replicas
 	ports, err := proc.FreePorts(successor + 1)
 	if err != nil {

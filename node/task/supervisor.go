@@ -58,7 +58,7 @@ func (s *supervisor) begin() *run {
 		return nil
 	}
 	defer s.mu.Unlock()
-	r := &run{supervisor: s, token: token}
+	r := &run{supervisor: s, token: token, phase: pending}
 	r.ctx, r.cancel = context.WithCancelCause(s.holder.values)
 	if lock != nil {
 		r.adoptLocked(lock)

@@ -95,7 +95,7 @@ func joinAndDepart(ctx context.Context, c node.Config, i int) (err error) {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(c.Dir)
+	defer func() { _ = os.RemoveAll(c.Dir) }() // The result does not depend on this.
 	n, err := node.Open(ctx, c)
 	if err != nil {
 		return err

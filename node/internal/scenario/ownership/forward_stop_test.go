@@ -1,6 +1,5 @@
 package ownership_test
 
-
 import (
 	"crypto/rand"
 	"fmt"
