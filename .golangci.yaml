@@ -1,7 +1,7 @@
 version: "2"
 
 run:
-  timeout: 8m
+  timeout: 12m
   tests: true
 
 linters:
