@@ -55,7 +55,7 @@ chaos-lasting: $(LASTING:%=chaos-lasting-%) ## each lasting fault, 4 minutes eac
 chaos-lasting-%:
 	$(GO) run ./bench/chaos -lasting $* -nodes 3 -shards 16 -load 0.2 -snapshot-entries 0 -time 100s
 
-mutants: ## breaks one safety rule at a time and expects the fault lab to notice, about 5 minutes
+mutants: ## breaks one safety rule at a time and expects the fault lab to notice, about 15 minutes
 	$(GO) run ./bench/chaos/mutants
 
 nightly: ## every kind of long check with fresh seeds, within MINUTES; KINDS selects some
