@@ -112,8 +112,9 @@ func (a *admission) startOnDemand(ctx context.Context) {
 
 // awaitRun waits until a run of the key admits a request, which must then leave that run.
 func (h *holder) awaitRun(request context.Context, key string) (*run, http.Handler, error) {
-	ctx := &waitContext{holder: h, ctx: request}
-	defer ctx.end()
+	ctx, cancel := context.WithTimeout(request, h.runner.n.RequestTimeout())
+	defer cancel()
+	defer context.AfterFunc(h.active, cancel)() // Runs at most once.
 	var keptAlive *supervisor
 	for err := h.mirror.catchUp(ctx); err == nil; {
 		s, changed, refusal := h.supervisorOf(key)

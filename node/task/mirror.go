@@ -167,12 +167,8 @@ func (m *mirror) bucketLocked(index int) *bucket {
 
 // catchUp waits until the mirror has every change that was acknowledged before the call.
 func (m *mirror) catchUp(ctx context.Context) error {
-	select {
-	case <-m.loaded.Done(): // This path does not start the timer of a waitContext.
-	default:
-		if err := m.await(ctx, m.loaded.Done()); err != nil {
-			return err
-		}
+	if err := m.await(ctx, m.loaded.Done()); err != nil {
+		return err
 	}
 	lastChange, err := m.lastChange(ctx)
 	if err != nil {
