@@ -28,7 +28,6 @@ const (
 	defaultLeaseCeiling    = 15 * time.Second
 	minLeaseCeiling        = defaultElectionTimeout * 8 / 10
 	maxLeaseCeiling        = time.Minute
-	defaultDrainTimeout    = 10 * time.Second
 	defaultReplaceAfter    = 5 * time.Minute
 	minReplaceAfter        = 10 * time.Second
 	defaultStallTimeout    = 5 * time.Second
@@ -258,7 +257,7 @@ func (c Config) withDefaults() Config {
 	c.SessionTTL = cmp.Or(c.SessionTTL, min(max(defaultSessionTTL, 5*c.ElectionTimeout), maxSessionTTL))
 	c.OwnerLease = cmp.Or(c.OwnerLease, c.ElectionTimeout*8/10)
 	c.RequestTimeout = cmp.Or(c.RequestTimeout, base.DefaultRequestTimeout)
-	c.DrainTimeout = cmp.Or(c.DrainTimeout, defaultDrainTimeout)
+	c.DrainTimeout = cmp.Or(c.DrainTimeout, base.DefaultDrainTimeout)
 	c.ReplaceAfter = cmp.Or(c.ReplaceAfter, defaultReplaceAfter)
 	c.StallTimeout = cmp.Or(c.StallTimeout, defaultStallTimeout)
 	c.MaxMoves = cmp.Or(c.MaxMoves, defaultMaxMoves)

@@ -6,11 +6,10 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 const (
-	// defaultDrain is the default of node.Config.DrainTimeout.
-	defaultDrain = 10 * time.Second
 	// maxDefaultTotal stays below the 30 s after which Kubernetes kills a pod by default.
 	maxDefaultTotal = 28 * time.Second
 	// stepTime is enough for a step that finds nothing to wait for.
@@ -34,7 +33,7 @@ func (f *flags) budget(c node.Config) (budget, error) {
 	b := budget{
 		total: f.ShutdownTimeout,
 		delay: f.delay,
-		drain: cmp.Or(c.DrainTimeout, defaultDrain),
+		drain: cmp.Or(c.DrainTimeout, base.DefaultDrainTimeout),
 		moves: c.Ephemeral && !c.NoReplicas,
 	}
 	switch {
@@ -53,7 +52,7 @@ func (f *flags) budget(c node.Config) (budget, error) {
 
 // needed returns the total with which requests get the drain time, and tasks then half as much again.
 func (b budget) needed() time.Duration {
-	needed := b.delay + b.drain*3/2 + 2*stepTime + closeTime
+	needed := b.delay + base.TaskStopTime(b.drain) + 2*stepTime + closeTime
 	if b.moves {
 		needed += moveTime
 	}

@@ -36,7 +36,7 @@ func newFlags() *flags {
 	f := &flags{Flags: service.NewFlags()}
 	f.Set.StringVar(&f.http, "http", "", "serve the service's requests at `HOST:PORT` (default "+defaultHTTP+")")
 	f.Set.DurationVar(&f.delay, "shutdown-delay", defaultDelay, "how long to keep serving after /readyz begins to fail; 0s with --dev")
-	f.Set.DurationVar(&f.Config.DrainTimeout, "drain-timeout", 0, "how long requests may take when their work moves; tasks then get half as much again (default 10s)")
+	f.Set.DurationVar(&f.Config.DrainTimeout, "drain-timeout", 0, "how long requests may take when their work moves; tasks then get another half of this time (default 10s)")
 	f.Set.Lookup("shutdown-timeout").Usage += "; the default grows with --drain-timeout"
 	f.Set.Var(&f.paused, "pause-tasks", "never run these tasks in this process, as `SET/KEY,...`; needs no quorum")
 	f.Set.BoolVar(&f.dev, "dev", false, "run a cluster of one node on loopback; without --dir, its data is deleted at the end")

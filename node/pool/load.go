@@ -92,7 +92,7 @@ func (w *worker) collectLoads(ctx context.Context) {
 	for next := time.Now(); syncx.Sleep(ctx, time.Until(next)); {
 		changed, o := w.optsChanged.Next(), w.opts.Load()
 		if o.Load == nil {
-			await(ctx, changed)
+			_ = syncx.Await(ctx, changed)
 			continue
 		}
 		next = time.Now().Add(o.Load.Interval)

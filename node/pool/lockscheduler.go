@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 const (
@@ -95,7 +97,7 @@ func (ls *lockScheduler) admit(ctx context.Context, shard int) (answered func(),
 				<-ls.places[shard]
 			}), nil
 		}
-		if !await(ctx, w.ended) {
+		if syncx.Await(ctx, w.ended) != nil {
 			<-ls.places[shard]
 			return nil, context.Cause(ctx)
 		}
@@ -106,7 +108,7 @@ func (ls *lockScheduler) admit(ctx context.Context, shard int) (answered func(),
 func (ls *lockScheduler) join(shard int) (w *wave, joined bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	if ls.current == nil || isClosed(ls.current.ended) {
+	if ls.current == nil || syncx.IsClosed(ls.current.ended) {
 		ended := make(chan struct{})
 		end := time.AfterFunc(ls.limitLocked(), func() { close(ended) })
 		ls.current = &wave{shard: shard, began: time.Now(), end: end, ended: ended}

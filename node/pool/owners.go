@@ -58,7 +58,7 @@ func (p *Pool) WatchOwners(ctx context.Context) iter.Seq2[Owner, error] {
 			if incomplete {
 				syncx.Sleep(ctx, retryInterval)
 			} else {
-				await(ctx, changed)
+				_ = syncx.Await(ctx, changed)
 			}
 		}
 		yield(Owner{}, fmt.Errorf("watch the owners of pool %q: %w", p.name, context.Cause(ctx)))

@@ -178,28 +178,10 @@ func (p *Pool) bind(ctx context.Context) (context.Context, context.CancelCauseFu
 	}
 }
 
-// await waits for c. It returns false if ctx ends first.
-func await(ctx context.Context, c <-chan struct{}) bool {
-	select {
-	case <-c:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
 // awaitAll waits for all channels. It returns false if ctx ends first.
 func awaitAll(ctx context.Context, channels []chan struct{}) bool {
 	for _, c := range channels {
-		await(ctx, c)
+		_ = syncx.Await(ctx, c)
 	}
 	return ctx.Err() == nil
 }

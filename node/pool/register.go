@@ -67,7 +67,7 @@ func (m *membership) await(ctx context.Context) bool {
 		if m.current() {
 			return ctx.Err() == nil
 		}
-		if !await(ctx, joined) {
+		if syncx.Await(ctx, joined) != nil {
 			return false
 		}
 	}

@@ -43,7 +43,7 @@ func (p *Pool) runTask(ctx context.Context, opts *OwnOptions, fn func(context.Co
 		err = context.Cause(ctx)
 	case <-w.shuttingDown:
 		err = node.ErrClosed
-		await(ctx, w.finished)
+		_ = syncx.Await(ctx, w.finished)
 	}
 	if last := w.remove(t); last {
 		<-w.finished
@@ -59,7 +59,7 @@ func (p *Pool) join(t *task) (*worker, error) {
 		if joined || err != nil {
 			return w, err
 		}
-		if !await(t.ctx, w.finished) {
+		if syncx.Await(t.ctx, w.finished) != nil {
 			return nil, context.Cause(t.ctx)
 		}
 	}
@@ -69,15 +69,15 @@ func (p *Pool) tryJoin(t *task) (w *worker, joined bool, err error) {
 	p.joining.Lock()
 	defer p.joining.Unlock()
 	w = p.current
-	if w != nil && !isClosed(w.finished) {
-		if isClosed(w.shuttingDown) {
+	if w != nil && !syncx.IsClosed(w.finished) {
+		if syncx.IsClosed(w.shuttingDown) {
 			return nil, false, node.ErrClosed
 		}
 		return w, w.add(t), nil
 	}
 	for key := range p.localWorkers().Range { // The worker of a closed Pool may still be leaving.
 		w = key.(*worker)
-		if w.name == p.name && w.life.Err() != nil && !isClosed(w.finished) {
+		if w.name == p.name && w.life.Err() != nil && !syncx.IsClosed(w.finished) {
 			return w, false, nil
 		}
 	}

@@ -162,7 +162,7 @@ func (p *Pool) awaitViewThat(ctx context.Context, matches func(*view) bool) bool
 		if matches(p.view.Load()) {
 			return true
 		}
-		if !await(ctx, changed) {
+		if syncx.Await(ctx, changed) != nil {
 			return false
 		}
 	}

@@ -141,14 +141,14 @@ func (w *worker) followPlan(ctx context.Context, slots *sync.WaitGroup) {
 // awaitPlan waits for a view whose assignments are newer than those of last, or for gossiped. It
 // returns false if ctx ends or the node shuts down.
 func (w *worker) awaitPlan(ctx context.Context, last *view, gossiped <-chan struct{}) bool {
-	for ctx.Err() == nil && !isClosed(w.shuttingDown) {
+	for ctx.Err() == nil && !syncx.IsClosed(w.shuttingDown) {
 		changed := w.viewChanged.Next()
 		if !w.view.Load().sharesTable(last) {
 			return true
 		}
 		select {
 		case <-gossiped:
-			return ctx.Err() == nil && !isClosed(w.shuttingDown)
+			return ctx.Err() == nil && !syncx.IsClosed(w.shuttingDown)
 		case <-changed:
 		case <-w.shuttingDown:
 		case <-ctx.Done():
@@ -205,4 +205,6 @@ func (w *worker) shutdown(ctx context.Context) error {
 }
 
 // restarts reports whether the worker is shutting down and wants its partitions to wait for it.
-func (w *worker) restarts() bool { return isClosed(w.shuttingDown) && w.opts.Load().RestartWait > 0 }
+func (w *worker) restarts() bool {
+	return syncx.IsClosed(w.shuttingDown) && w.opts.Load().RestartWait > 0
+}

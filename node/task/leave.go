@@ -90,7 +90,7 @@ func (w *worker) claimTime(ctx context.Context) time.Duration {
 // The node then waits for the leftovers.
 func (w *worker) leave(ctx context.Context) error {
 	w.quit(node.ErrHandedOver)
-	return await(ctx, w.finished.Done())
+	return syncx.Await(ctx, w.finished.Done())
 }
 
 // checkDrained returns nil once the worker has no task.

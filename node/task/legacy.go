@@ -93,7 +93,7 @@ func (r *runner) admitOldWorkers(ctx context.Context) {
 	for syncx.Sleep(ctx, legacyInterval) {
 		changed := r.rerouted.Next()
 		if !r.hasOldPeers() {
-			_ = await(ctx, changed)
+			_ = syncx.Await(ctx, changed)
 			continue
 		}
 		for _, m := range r.allMirrors() { // An old worker changes a gate that nobody holds by itself.

@@ -138,7 +138,7 @@ func (p *plan) await(ctx context.Context, condition func() bool) error {
 		if p.holds(condition) {
 			return nil
 		}
-		if err := await(ctx, changed); err != nil {
+		if err := syncx.Await(ctx, changed); err != nil {
 			return err
 		}
 	}

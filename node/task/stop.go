@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
 )
@@ -24,7 +25,7 @@ type stopTimes struct {
 
 func (s *localSet) stopTimes() stopTimes {
 	d := s.n.DrainTimeout()
-	return stopTimes{requests: d, function: d / 2, canceled: max(d/4, inflight.Grace+stopMargin)}
+	return stopTimes{requests: d, function: base.TaskStopTime(d) - d, canceled: max(d/4, inflight.Grace+stopMargin)}
 }
 
 // total is how long a stopping node waits for a run.
@@ -168,4 +169,4 @@ func (r *run) endIf(holds func() bool) bool {
 }
 
 // awaitEnd waits until a stopping run has ended. It fails if ctx ends first.
-func (r *run) awaitEnd(ctx context.Context) error { return await(ctx, r.stop.ended.Done()) }
+func (r *run) awaitEnd(ctx context.Context) error { return syncx.Await(ctx, r.stop.ended.Done()) }

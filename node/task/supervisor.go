@@ -199,7 +199,7 @@ func (s *supervisor) await(ctx context.Context, holds func() bool) error {
 		}
 		changed := s.changed.Next()
 		s.mu.Unlock()
-		if err := await(ctx, changed); err != nil {
+		if err := syncx.Await(ctx, changed); err != nil {
 			return err
 		}
 	}

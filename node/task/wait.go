@@ -25,16 +25,6 @@ func (s *localSet) retry(ctx context.Context, what string, step func(context.Con
 	return context.Cause(ctx)
 }
 
-// await waits for c. It returns the cause of ctx if ctx ends first.
-func await(ctx context.Context, c <-chan struct{}) error {
-	select {
-	case <-c:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
 // A limit is a semaphore that serves its waiters in order. A nil limit admits everything.
 type limit chan struct{}
 

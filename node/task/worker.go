@@ -144,7 +144,7 @@ func (w *worker) lockKey(ctx context.Context, s *supervisor) (*node.Lock, error)
 // plan's shard, it never does.
 func (w *worker) yieldOnRevoke(r *run, lock *node.Lock) {
 	w.background.Go(func() { // Stops with the run's context.
-		if await(r.ctx, lock.Revoked()) == nil && await(r.ctx, w.session.Load().Done()) == nil {
+		if syncx.Await(r.ctx, lock.Revoked()) == nil && syncx.Await(r.ctx, w.session.Load().Done()) == nil {
 			r.supervisor.retire(node.ErrHandedOver)
 		}
 	})

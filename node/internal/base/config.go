@@ -6,6 +6,12 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/timing"
 )
 
+// DefaultDrainTimeout is the default of node.Config.DrainTimeout.
+const DefaultDrainTimeout = 10 * time.Second
+
+// TaskStopTime returns how long a task's requests and its function may together take to stop.
+func TaskStopTime(drainTimeout time.Duration) time.Duration { return drainTimeout + drainTimeout/2 }
+
 // Config holds the validated settings that the internal packages read, with defaults filled in.
 // The fields are documented at node.Config.
 type Config struct {

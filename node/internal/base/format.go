@@ -43,7 +43,7 @@ const (
 	SetReplicasFormat = 5
 )
 
-// Format 6 came with release 0.6.0.
+// Format 6 follows release 0.5.0.
 const (
 	// TimeMarksFormat stores one timeline for each shard instead of an age in each record.
 	TimeMarksFormat = 6

@@ -19,7 +19,7 @@ import (
 //	   ▼                    │ by the owner's deadline
 //	assumed ─► recalling ─► recalled
 //
-// The state is derived anew from each poll and the log, so a new owner continues where the last one stopped.
+// The state is derived from each poll and the log, so a new owner continues where the last one stopped.
 // A renewal through the log undoes a recall at any step. "Renewals at the voters" in
 // docs/internals/protocol.md has the proof.
 type silenceState uint8

@@ -93,7 +93,7 @@ func (f *Endpoint) Forward(ctx context.Context, s *hop.Attempt, timeout time.Dur
 		a.slot.accepted()
 		s.Accepted()
 	})
-	// The timeout starts anew. Otherwise a long queue would leave each attempt too little time.
+	// The timeout restarts. Otherwise a long queue would leave each attempt too little time.
 	limited, end := context.WithTimeout(ctx, timeout)
 	defer end()
 	a.send(limited)

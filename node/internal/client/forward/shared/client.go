@@ -11,6 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/client/forward/mux"
 	"github.com/oarlock/oarlock/node/internal/client/forward/port"
 )
@@ -136,7 +137,7 @@ func (d *dial) end(conn *mux.Conn, err error) {
 	close(d.done)
 }
 
-func (d *dial) ended() bool { return isClosed(d.done) }
+func (d *dial) ended() bool { return syncx.IsClosed(d.done) }
 
 func (d *dial) outdated() bool {
 	switch {
@@ -146,13 +147,4 @@ func (d *dial) outdated() bool {
 		return time.Until(d.retryAt) <= 0
 	}
 	return d.conn.Draining()
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }

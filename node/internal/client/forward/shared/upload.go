@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/client/forward/hop"
 	"github.com/oarlock/oarlock/node/internal/client/forward/mux"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -76,7 +77,7 @@ func (u *Upload) whole(r *http.Request) (body []byte, ok bool) {
 			u.readAhead(int(r.ContentLength))
 		}
 	}
-	if isClosed(u.ahead) && u.ended.Load() {
+	if syncx.IsClosed(u.ahead) && u.ended.Load() {
 		return u.first, true
 	}
 	return nil, false
