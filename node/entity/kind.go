@@ -60,7 +60,8 @@ type nodeState struct {
 
 // Open returns the kind with the given name, which is 1 to 128 bytes of printable text without a
 // slash. It creates the kind if necessary. It waits for a quorum until ctx ends, and ctx bounds only
-// that wait.
+// that wait. If the shard with the kinds' placements stays without a quorum, Open takes the placement
+// from another node that has opened the kind.
 //
 // Open returns [ErrMismatch] if the kind exists with another [Options.Pool]. Its other errors are
 // those of node.Shard.Put, and it can be repeated after any of them.
@@ -91,6 +92,7 @@ func open(ctx context.Context, n *node.Node, name string, o Options) (*kind, err
 	if err := k.placement.establish(ctx, n, name); err != nil {
 		return nil, err
 	}
+	k.placement.lend(n, name)
 	k.shared.opened.Store(name, k)
 	return k, nil
 }

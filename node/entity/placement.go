@@ -10,11 +10,15 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/definitions"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
 // retryInterval is the pause after a failed call to the cluster.
 const retryInterval = 200 * time.Millisecond
+
+// placementTopic, followed by a kind's name, is the topic of Node.Ask for the kind's placement.
+const placementTopic = "oarlock/entity-placement/"
 
 // A placement says who holds a kind's keys and where its records are. It is stored, because nodes
 // that disagreed about it would all have valid guards for the same key.
@@ -54,14 +58,24 @@ func (p placement) String() string {
 	return text
 }
 
+func (p placement) encode() []byte {
+	value, _ := json.Marshal(p) // Strings and integers always encode.
+	return value
+}
+
+// lend offers an established placement to other nodes.
+func (p placement) lend(n *node.Node, name string) {
+	answer := func(context.Context, string, []byte) ([]byte, error) { return p.encode(), nil }
+	_, _ = n.Answer(placementTopic+name, answer) // This fails only if an earlier Open lends the placement.
+}
+
 // establish stores p as the placement of a new kind, or checks it against the stored placement.
 func (p placement) establish(ctx context.Context, n *node.Node, name string) error {
 	for {
-		stored, err := readPlacement(ctx, n, name)
+		stored, err := readOrBorrowPlacement(ctx, n, name)
 		if isAbsent(err) {
-			value, _ := json.Marshal(p) // Strings and integers always encode.
 			stored = p
-			_, err = n.Shard(keyspace.Kinds).CompareAndSwap(ctx, keyspace.Kinds+name, 0, value, nil)
+			_, err = n.Shard(keyspace.Kinds).CompareAndSwap(ctx, keyspace.Kinds+name, 0, p.encode(), nil)
 		}
 		transient := errors.Is(err, node.ErrConflict) || errors.Is(err, node.ErrNoQuorum) || errors.Is(err, node.ErrUnknown)
 		switch {
@@ -74,6 +88,19 @@ func (p placement) establish(ctx context.Context, n *node.Node, name string) err
 	}
 }
 
+// readOrBorrowPlacement asks other nodes if the placements' shard has no quorum. A placement never changes.
+func readOrBorrowPlacement(ctx context.Context, n *node.Node, name string) (placement, error) {
+	read, cancel := context.WithTimeout(ctx, n.RequestTimeout())
+	defer cancel()
+	p, err := readPlacement(read, n, name)
+	if errors.Is(err, node.ErrNoQuorum) && ctx.Err() == nil {
+		if value := definitions.Borrow(ctx, n, placementTopic+name); value != nil {
+			return parsePlacement(value)
+		}
+	}
+	return p, err
+}
+
 func readPlacement(ctx context.Context, n *node.Node, name string) (placement, error) {
 	record, err := n.Shard(keyspace.Kinds).Get(ctx, keyspace.Kinds+name)
 	if isAbsent(err) {
@@ -81,9 +108,13 @@ func readPlacement(ctx context.Context, n *node.Node, name string) (placement, e
 	} else if err != nil {
 		return placement{}, err
 	}
+	return parsePlacement(record.Value)
+}
+
+func parsePlacement(value []byte) (placement, error) {
 	var p placement
-	if json.Unmarshal(record.Value, &p) != nil || p.Format != storedFormat {
-		return placement{}, fmt.Errorf("%w: the kind's placement is damaged or from a newer release: %.200q", node.ErrBadValue, record.Value)
+	if json.Unmarshal(value, &p) != nil || p.Format != storedFormat {
+		return placement{}, fmt.Errorf("%w: the kind's placement is damaged or from a newer release: %.200q", node.ErrBadValue, value)
 	}
 	return p, nil
 }

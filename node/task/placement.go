@@ -10,6 +10,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/client/call"
+	"github.com/oarlock/oarlock/node/internal/definitions"
 	"github.com/oarlock/oarlock/node/internal/taskstore"
 	"github.com/oarlock/oarlock/node/pool"
 )
@@ -50,7 +51,7 @@ func define(ctx context.Context, n *node.Node, name string, d taskstore.Definiti
 		if !transient || errors.Is(err, node.ErrClosed) || ctx.Err() != nil {
 			return nil, err
 		}
-		if known := askForDefinition(ctx, n, name); known != nil {
+		if known := definitions.Borrow(ctx, n, definitionTopic+name); known != nil {
 			return known, nil
 		}
 		syncx.Sleep(ctx, retryInterval) // If ctx ends, the next read reports its cause.

@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/entity"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
+	"github.com/oarlock/oarlock/node/pool"
 	"github.com/oarlock/oarlock/node/task"
 )
 
@@ -115,5 +117,26 @@ func TestStoppedShard_NewNodeRunsTasks(t *testing.T) {
 			})
 		})
 		c.Await("a task on the new node", ran.Load)
+	})
+}
+
+// A new node opens a known kind, with its placement only, while the shard with the kinds' placements is stopped.
+func TestStoppedShard_NewNodeOpensEntities(t *testing.T) {
+	run(t, 5, &nodetest.Options{Shards: 4, Config: ephemeral}, func(t *testing.T, c *outage) {
+		workers, err := pool.Open(t.Context(), c.node(), "workers", 4)
+		c.must(err)
+		replicas := c.Replicas(c.node().Shard(keyspace.Kinds).ID())
+		replicas = slices.DeleteFunc(replicas, func(i int) bool { return i == c.survivor })
+		_, err = entity.Open[int](t.Context(), c.node(), "counters", nil)
+		c.must(err)
+		_, err = entity.Open[int](t.Context(), c.node(), "pooled", &entity.Options{Pool: workers})
+		c.must(err)
+		c.kill(replicas[:2]...)
+
+		n := c.Node(c.Add(func(cfg *node.Config) { cfg.Join = []string{c.Addr(c.survivor)} }))
+		for name, want := range map[string]error{"counters": nil, "pooled": entity.ErrMismatch, "unknown": context.DeadlineExceeded} {
+			_, err := entity.Open[int](harness.Within(t, 30*time.Second), n, name, nil)
+			harness.WantErr(t, name, err, want)
+		}
 	})
 }
