@@ -3,6 +3,7 @@ version: "2"
 run:
   timeout: 12m
   tests: true
+  build-tags: [nightly]
 
 linters:
   default: none
