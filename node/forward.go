@@ -96,8 +96,9 @@ type ForwardOptions struct {
 // streams end. If the owner's machine is lost, forwarded requests end within 3 s after the shard has moved.
 //
 // A restart fails no requests if the process calls [Node.HandOver], [http.Server.Shutdown] and
-// [Node.Shutdown], in that order. A closed node still forwards to owners that have the tag and were
-// already running when it closed. Such a request starts only once its body does.
+// [Node.Shutdown], in that order. docs/operations.md lists the other conditions. A closed node still
+// forwards to owners that have the tag and were already running when it closed. Such a request starts
+// only once its body does.
 func (n *Node) Forward(key func(*http.Request) string, opts *ForwardOptions, h http.Handler) http.Handler {
 	if key == nil || h == nil {
 		panic("node: Forward needs a key and a handler")

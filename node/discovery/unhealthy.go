@@ -19,7 +19,7 @@ import (
 
 const (
 	// unhealthyTopic is where a node's healthTable answers. An empty question asks for the node's
-	// unhealthy instances. Any other question is a notice from the same node.
+	// unhealthy instances. Any other question is a healthUpdate from the same node.
 	unhealthyTopic = keyPrefix + "unhealthy"
 
 	askTimeout = 2 * time.Second
@@ -84,8 +84,8 @@ type healthTable struct {
 	instances map[string]UnhealthyInstance
 }
 
-// A notice sets the healthTable's entry for one call of Register. An empty Reason removes the entry.
-type notice struct {
+// A healthUpdate sets the healthTable's entry for one call of Register. An empty Reason removes the entry.
+type healthUpdate struct {
 	Call  string
 	Entry UnhealthyInstance
 }
@@ -96,7 +96,7 @@ func (b *healthTable) answer(_ context.Context, from string, question []byte) ([
 	if len(question) == 0 || from != b.nodeID {
 		return json.Marshal(slices.Collect(maps.Values(b.instances)))
 	}
-	var n notice
+	var n healthUpdate
 	if err := json.Unmarshal(question, &n); err != nil {
 		return nil, err
 	}
@@ -111,13 +111,13 @@ func (b *healthTable) answer(_ context.Context, from string, question []byte) ([
 // A reporter keeps the healthTable's entry for one call of Register up to date.
 type reporter struct {
 	node   *node.Node
-	posted notice
+	posted healthUpdate
 }
 
 func newReporter(n *node.Node, instance Instance) *reporter {
 	b := &healthTable{nodeID: n.ID(), instances: map[string]UnhealthyInstance{}}
 	_, _ = n.Answer(unhealthyTopic, b.answer) // The first healthTable stays for the life of the node.
-	return &reporter{n, notice{Call: rand.Text(), Entry: UnhealthyInstance{Instance: instance}}}
+	return &reporter{n, healthUpdate{Call: rand.Text(), Entry: UnhealthyInstance{Instance: instance}}}
 }
 
 // post sets the reason why the instance is not listed. Nil removes the entry.

@@ -81,8 +81,8 @@ func (s *slot) lock(ctx context.Context) (*node.Lock, error) {
 	})
 }
 
-// A lane is what a worker's slots in one shard share.
-type lane struct {
+// A shardState is what a worker's slots in one shard share.
+type shardState struct {
 	// inspecting has an element while a lock is read. Thousands of reads at once would delay the lease
 	// of the shard's owner.
 	inspecting chan struct{}
@@ -95,8 +95,8 @@ type lane struct {
 	older *sync.Map
 }
 
-func newLane() lane {
-	return lane{inspecting: make(chan struct{}, 1), floor: syncx.NewSharedCall[int](), turn: make(chan struct{}, 1)}
+func newShardState() shardState {
+	return shardState{inspecting: make(chan struct{}, 1), floor: syncx.NewSharedCall[int](), turn: make(chan struct{}, 1)}
 }
 
 // prepare raises the shard's floor, and returns the older locks to wait for. The slots of a shard
@@ -106,7 +106,7 @@ func (s *slot) prepare(ctx context.Context) (older *sync.Map, err error) {
 	if s.id.size == initial {
 		return nil, nil
 	}
-	known := s.lane
+	known := s.shardState
 	select {
 	case known.turn <- struct{}{}:
 		defer func() { <-known.turn }()
@@ -151,7 +151,7 @@ func (s *slot) raiseFloor(ctx context.Context) error {
 }
 
 func (s *slot) checkFloor(ctx context.Context) error {
-	floor, err := s.lane.floor.Do(ctx, func() (int, error) {
+	floor, err := s.shardState.floor.Do(ctx, func() (int, error) {
 		floor, _, err := s.readFloor(ctx)
 		return floor, err
 	})
@@ -240,11 +240,11 @@ func (s *slot) stillAssigned(ctx context.Context) bool {
 // inspect returns the state of a lock in the slot's shard. It is zero if the lock is free.
 func (s *slot) inspect(ctx context.Context, id partitionID) (node.LockInfo, error) {
 	select {
-	case s.lane.inspecting <- struct{}{}:
+	case s.shardState.inspecting <- struct{}{}:
 	case <-ctx.Done():
 		return node.LockInfo{}, context.Cause(ctx)
 	}
-	defer func() { <-s.lane.inspecting }()
+	defer func() { <-s.shardState.inspecting }()
 	for info, err := range s.shard.Locks(ctx, s.keys.lock(id)) {
 		return info, err
 	}

@@ -18,8 +18,8 @@ const (
 	// never longer than maxWaveLimit. A shard without an owner therefore does not stop the others.
 	waveLimit    = 15 * time.Millisecond
 	maxWaveLimit = 3 * time.Second
-	// crowdMemory is how long workers that are gone still count.
-	crowdMemory = 10 * time.Minute
+	// peakMemory is how long workers that are gone still count.
+	peakMemory = 10 * time.Minute
 )
 
 // A lockScheduler decides when a worker requests its locks. If hundreds of workers requested all their locks
@@ -36,9 +36,9 @@ type lockScheduler struct {
 	mu      sync.Mutex // guards the fields below, and those of the waves
 	current *wave
 	stagger stagger // of the last large change
-	// crowd is the largest number of workers since crowdAt. In an overload, many are unregistered.
-	crowd   int
-	crowdAt time.Time
+	// peakWorkers is the largest number of workers since peakAt. In an overload, many are unregistered.
+	peakWorkers int
+	peakAt      time.Time
 }
 
 type wave struct {
@@ -62,8 +62,8 @@ func newLockScheduler(shards int) *lockScheduler {
 func (ls *lockScheduler) observe(last, next *view) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	if len(next.workers) >= ls.crowd || time.Since(ls.crowdAt) > crowdMemory {
-		ls.crowd, ls.crowdAt = max(len(next.workers), len(last.workers)), time.Now()
+	if len(next.workers) >= ls.peakWorkers || time.Since(ls.peakAt) > peakMemory {
+		ls.peakWorkers, ls.peakAt = max(len(next.workers), len(last.workers)), time.Now()
 	}
 	if period := staggerPeriod(last, next); period > 0 {
 		ls.stagger = stagger{began: time.Now(), period: period}
@@ -128,10 +128,10 @@ func (ls *lockScheduler) leave(w *wave) {
 	w.full = true
 	w.pending--
 	if w.pending == 0 && w.end.Stop() {
-		w.end.Reset(min(time.Since(w.began)*time.Duration(ls.crowd)/poolWaves, ls.limitLocked()))
+		w.end.Reset(min(time.Since(w.began)*time.Duration(ls.peakWorkers)/poolWaves, ls.limitLocked()))
 	}
 }
 
 func (ls *lockScheduler) limitLocked() time.Duration {
-	return min(time.Duration(ls.crowd)*waveLimit, maxWaveLimit)
+	return min(time.Duration(ls.peakWorkers)*waveLimit, maxWaveLimit)
 }

@@ -110,7 +110,7 @@ func TestLockScheduler_Admit_Cancelled(t *testing.T) {
 
 // Workers lose their registrations in an overload. The pool must not speed up just then.
 func TestLockScheduler_Observe_RemembersWorkers(t *testing.T) {
-	for after, workers := range map[time.Duration]time.Duration{crowdMemory: 100, crowdMemory + 1: 4} {
+	for after, workers := range map[time.Duration]time.Duration{peakMemory: 100, peakMemory + 1: 4} {
 		synctest.Test(t, func(t *testing.T) {
 			p := schedulerFor(100)
 			time.Sleep(after)

@@ -14,10 +14,10 @@ import (
 // again after a loss.
 type slot struct {
 	*worker
-	id      partitionID
-	shard   *node.Shard
-	lane    *lane
-	earlier []chan struct{} // closed when the earlier slots for the same keys have ended
+	id         partitionID
+	shard      *node.Shard
+	shardState *shardState
+	earlier    []chan struct{} // closed when the earlier slots for the same keys have ended
 
 	// ready is closed by markReady once the slot has had its lock, or no longer wants it.
 	ready     chan struct{}
@@ -29,7 +29,7 @@ type slot struct {
 func (w *worker) newSlot(id partitionID) *slot {
 	shard, ready := w.shardOf(id.index), make(chan struct{})
 	return &slot{
-		worker: w, id: id, shard: shard, lane: &w.lanes[shard.ID()],
+		worker: w, id: id, shard: shard, shardState: &w.shardStates[shard.ID()],
 		ready: ready, markReady: sync.OnceFunc(func() { close(ready) }), ended: make(chan struct{}),
 	}
 }

@@ -2,12 +2,10 @@ package pool
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -69,13 +67,6 @@ func outranked(workers []assign.Worker, id string) bool {
 	return i >= 0 && slices.ContainsFunc(workers, func(w assign.Worker) bool {
 		return w.State == assign.Active && w.Tier < workers[i].Tier
 	})
-}
-
-// othersFollowTiers returns false if some worker is known to run release 0.2.0. As the planner, that
-// worker would give this one its partitions back.
-func (w *worker) othersFollowTiers(ctx context.Context, in assign.Input) bool {
-	err := w.askSurpluses(ctx, in.Workers)
-	return err == nil || !strings.Contains(err.Error(), errors.ErrUnsupported.Error()) // Ask returns only the text.
 }
 
 // checkDrained returns nil once the worker neither holds nor wants a partition.

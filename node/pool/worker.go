@@ -33,11 +33,11 @@ type worker struct {
 	opts        atomic.Pointer[OwnOptions]
 	optsChanged syncx.Notifier
 
-	member     membership
-	lanes      []lane  // by shard
-	running    limiter // applies OwnOptions.Max to the held partitions
-	loads      loadTable
-	newestStep *syncx.SharedCall[uint64]
+	member      membership
+	shardStates []shardState // by shard
+	running     limiter      // applies OwnOptions.Max to the held partitions
+	loads       loadTable
+	newestStep  *syncx.SharedCall[uint64]
 	// tiersChanged fires only while this worker leads the planner.
 	tiersChanged syncx.Notifier
 
@@ -54,14 +54,14 @@ type worker struct {
 
 func newWorker(p *Pool) *worker {
 	w := &worker{
-		Pool: p, lanes: make([]lane, p.shards+1), shuttingDown: make(chan struct{}), finished: make(chan struct{}),
+		Pool: p, shardStates: make([]shardState, p.shards+1), shuttingDown: make(chan struct{}), finished: make(chan struct{}),
 		tasks: map[*task]struct{}{}, last: map[partitionID]*slot{}, newestStep: syncx.NewSharedCall[uint64](),
 	}
 	w.wanted, w.dismiss = context.WithCancel(context.WithoutCancel(p.life))
 	w.beginShutdown = sync.OnceFunc(func() { close(w.shuttingDown) })
 	w.opts.Store(new(OwnOptions{}.withDefaults()))
-	for i := range w.lanes {
-		w.lanes[i] = newLane()
+	for i := range w.shardStates {
+		w.shardStates[i] = newShardState()
 	}
 	return w
 }

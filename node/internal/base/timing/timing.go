@@ -20,10 +20,10 @@ type Timeouts struct {
 // Conditions is what a node knows about the speed and the size of its cluster. The zero value is a
 // small, calm cluster.
 type Conditions struct {
-	Quorum  Delay // that the quorum of some shard cannot avoid
-	Workers Delay // that this node shares with most workers of a pool, or with most clients
-	Own     Delay // of this node, which may be the only slow node
-	Crowd   int   // membership.Slowdown
+	Quorum   Delay // that the quorum of some shard cannot avoid
+	Workers  Delay // that this node shares with most workers of a pool, or with most clients
+	Own      Delay // of this node, which may be the only slow node
+	Slowdown int   // the factor by which a large cluster slows its background traffic
 	// RoundTrip is what a request to most peers takes right now. Unlike a Delay, it has no memory.
 	RoundTrip time.Duration
 	// VotersRenew says that sessions need no owner, so their TTL need not cover a failover.
@@ -57,7 +57,7 @@ type Timings struct {
 // Traffic has the timings that thin out the background traffic of a large cluster. The traffic of
 // all nodes adds up, and it peaks when they are already overloaded.
 type Traffic struct {
-	Crowded bool
+	LargeCluster bool
 
 	RenewTimeout time.Duration // a late answer still extends a session
 	RenewRetry   float64       // part of the TTL by which the retry of a renewal is postponed
@@ -77,9 +77,9 @@ type Traffic struct {
 // delaysPerTTL lets a renewal, which is due after a quarter of the TTL, take almost four delays.
 const delaysPerTTL = 5
 
-// crowdTTL is the shortest TTL in a large cluster whose nodes lack CPU time. When many workers start or
+// largeClusterTTL is the shortest TTL in a large cluster whose nodes lack CPU time. When many workers start or
 // move at once, their delays grow faster than a session could follow the measurements.
-const crowdTTL = 12 * time.Second
+const largeClusterTTL = 12 * time.Second
 
 // For returns the timings for the given conditions. A timeout without a ceiling stays at its floor.
 func For(floor, ceiling Timeouts, c Conditions) Timings {
@@ -92,8 +92,8 @@ func For(floor, ceiling Timeouts, c Conditions) Timings {
 	if c.VotersRenew {
 		ttl = delaysPerTTL * shared
 	}
-	if c.Crowd > 1 && (c.Own.lacksCPU() || t.Shared.lacksCPU()) {
-		ttl = max(ttl, crowdTTL)
+	if c.Slowdown > 1 && (c.Own.lacksCPU() || t.Shared.lacksCPU()) {
+		ttl = max(ttl, largeClusterTTL)
 	}
 	t.SessionTTL = max(floor.SessionTTL, min(ceiling.SessionTTL, ttl))
 	t.Request = max(floor.Request, min(ceiling.Request, 4*electionFor(shared)))
@@ -108,7 +108,7 @@ func For(floor, ceiling Timeouts, c Conditions) Timings {
 	t.Campaign = min(t.Election/4+2*quorum, t.Election)
 	// A leader poll, an election and a claim take up to eight round trips or syncs.
 	t.Failover = t.Lease + t.Election/10 + 8*quorum
-	t.Traffic = t.traffic(max(c.Crowd, 1))
+	t.Traffic = t.traffic(max(c.Slowdown, 1))
 	return t
 }
 
@@ -121,22 +121,22 @@ func electionFor(delay time.Duration) time.Duration {
 	return (delay + tolerated - 1) / tolerated * time.Second
 }
 
-func (t Timings) traffic(crowd int) Traffic {
+func (t Timings) traffic(slowdown int) Traffic {
 	const ms = time.Millisecond
-	factor := time.Duration(crowd)
+	factor := time.Duration(slowdown)
 	x := Traffic{
-		Crowded:      crowd > 1,
+		LargeCluster: slowdown > 1,
 		RenewTimeout: max(factor*t.Election, t.Slack*2),
-		RenewRetry:   float64(crowd-1) / 40,
+		RenewRetry:   float64(slowdown-1) / 40,
 		RenewSilence: 1250*ms + factor*250*ms + t.Slack*3/2,
 		SearchWave:   max(t.Election/5, t.Slack/2, min(factor*t.Election/5, t.SessionTTL/6)),
 		SearchRest:   min((factor-1)*time.Second, t.SessionTTL/4),
 		MaxRelays:    math.MaxInt,
 		FeedPoll:     factor * 500 * ms,
 		FeedGather:   (factor - 1) * 100 * ms,
-		ProbeStretch: crowd,
+		ProbeStretch: slowdown,
 	}
-	if x.Crowded {
+	if x.LargeCluster {
 		x.MaxRelays = 8
 	}
 	return x

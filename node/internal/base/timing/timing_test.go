@@ -32,15 +32,15 @@ func TestFor_Timeouts(t *testing.T) {
 }
 
 // In a large cluster, the first sign of too little CPU time lengthens the sessions.
-func TestFor_CrowdTTL(t *testing.T) {
+func TestFor_LargeClusterTTL(t *testing.T) {
 	for c, want := range map[Conditions]time.Duration{
-		{Crowd: 4}:                                   5 * sec,
-		{Crowd: 1, Own: Delay{200 * ms, Busy}}:       5 * sec,
-		{Crowd: 4, Own: Delay{200 * ms, Network}}:    5 * sec,
-		{Crowd: 2, Own: Delay{200 * ms, Busy}}:       12 * sec,
-		{Crowd: 4, Own: Delay{time.Minute, Busy}}:    12 * sec,
-		{Crowd: 4, Workers: Delay{200 * ms, Pauses}}: 12 * sec,
-		{Crowd: 4, Workers: Delay{3600 * ms, Busy}}:  18 * sec,
+		{Slowdown: 4}: 5 * sec,
+		{Slowdown: 1, Own: Delay{200 * ms, Busy}}:       5 * sec,
+		{Slowdown: 4, Own: Delay{200 * ms, Network}}:    5 * sec,
+		{Slowdown: 2, Own: Delay{200 * ms, Busy}}:       12 * sec,
+		{Slowdown: 4, Own: Delay{time.Minute, Busy}}:    12 * sec,
+		{Slowdown: 4, Workers: Delay{200 * ms, Pauses}}: 12 * sec,
+		{Slowdown: 4, Workers: Delay{3600 * ms, Busy}}:  18 * sec,
 	} {
 		c.VotersRenew = true
 		if got := withDefaults(c).SessionTTL; got != want {
@@ -51,13 +51,13 @@ func TestFor_CrowdTTL(t *testing.T) {
 
 // A calm cluster has the timings that docs/scaling.md gives for its size.
 func TestFor_Traffic(t *testing.T) {
-	for crowd, want := range map[int]Traffic{
+	for slowdown, want := range map[int]Traffic{
 		1: {false, sec, 0, 1500 * ms, 200 * ms, 0, math.MaxInt, 500 * ms, 0, 1},
 		2: {true, 2 * sec, 0.025, 1750 * ms, 400 * ms, sec, 8, sec, 100 * ms, 2},
 		4: {true, 4 * sec, 0.075, 2250 * ms, 800 * ms, 1250 * ms, 8, 2 * sec, 300 * ms, 4},
 	} {
-		if diff := cmp.Diff(want, withDefaults(Conditions{Crowd: crowd}).Traffic); diff != "" {
-			t.Errorf("crowd %d (-want +got):\n%s", crowd, diff)
+		if diff := cmp.Diff(want, withDefaults(Conditions{Slowdown: slowdown}).Traffic); diff != "" {
+			t.Errorf("slowdown %d (-want +got):\n%s", slowdown, diff)
 		}
 	}
 }

@@ -53,7 +53,7 @@ func (r *Router) searchAfter(gap time.Duration) {
 	r.searchedAt.Store(now)
 	r.rt.Tasks.Go(func() { // Stops after an attempt timeout and the rest.
 		defer r.searching.Store(false)
-		if t := r.rt.Timing(); t.Crowded && r.via.Load() == nil {
+		if t := r.rt.Timing(); t.LargeCluster && r.via.Load() == nil {
 			r.searchSparingly(t.SearchRest)
 		} else {
 			r.searchRoute()

@@ -67,7 +67,7 @@ func (r *Router) findOwner(longest pathLength) {
 	s.beganAt.Store(int64(now))
 	// When an owner is slow, all nodes of a large cluster search at once. Each node therefore
 	// searches for one shard at a time, and rests in between.
-	sparing := timing.Crowded && !urgent
+	sparing := timing.LargeCluster && !urgent
 	r.rt.Tasks.Go(func() { // Stops after the search and the rest, or with the node.
 		defer s.running.Store(false)
 		if !sparing {

@@ -52,9 +52,9 @@ func New(rt *base.Runtime, peers *peer.Client, store *disk.Store, pace *pace.Mon
 	}
 }
 
-// crowding is timing.Traffic.ProbeStretch for a node without replicas. The few nodes with replicas judge
+// probeStretch is timing.Traffic.ProbeStretch for a node without replicas. The few nodes with replicas judge
 // themselves in the same way in a cluster of any size.
-func (m *Monitor) crowding() int {
+func (m *Monitor) probeStretch() int {
 	if !m.rt.Config.NoReplicas {
 		return 1
 	}
@@ -99,7 +99,7 @@ func (m *Monitor) Run(ctx context.Context) {
 			continue
 		}
 		// A large cluster skips every second round, because an overload makes all nodes probe at once.
-		probed = m.endRound(now) && (!probed || m.crowding() <= 2)
+		probed = m.endRound(now) && (!probed || m.probeStretch() <= 2)
 		if probed {
 			m.pace.Suspect()
 			m.probeAll(ctx)
@@ -155,7 +155,7 @@ func (m *Monitor) endRound(now time.Time) bool {
 // again.
 func (m *Monitor) publish(now time.Time) {
 	m.mu.Lock()
-	m.judge.extraMargin = margin * time.Duration(m.crowding()-1)
+	m.judge.extraMargin = margin * time.Duration(m.probeStretch()-1)
 	m.judge.setLimits(limitsFor(m.rt.Timing().Election))
 	verdict := m.judge.decide(now)
 	m.mu.Unlock()

@@ -71,7 +71,7 @@ func (m *Monitor) probeAll(ctx context.Context) {
 // stands for a few rounds, because choosing reads all members.
 func (m *Monitor) peersLocked(now time.Time) (peers []membership.Member) {
 	gossip, links := m.peers.Gossip, m.judge.links
-	if now.Sub(m.chosenAt) < time.Duration(m.crowding()-1)*3*round {
+	if now.Sub(m.chosenAt) < time.Duration(m.probeStretch()-1)*3*round {
 		for _, id := range m.chosen {
 			if p, ok := gossip.Member(id); ok && p.State != membership.Left {
 				peers = append(peers, p)
@@ -81,7 +81,7 @@ func (m *Monitor) peersLocked(now time.Time) (peers []membership.Member) {
 	}
 	members := slices.DeleteFunc(gossip.Members(), func(p membership.Member) bool { return m.peers.BackedOff(p.ID) })
 	peers = choosePeers(members, m.rt.ID.Node, func(id string) bool { return links[id] != nil && now.Sub(links[id].answered) < fresh })
-	peers = peers[:min(len(peers), maxPeers/min(m.crowding(), 2))]
+	peers = peers[:min(len(peers), maxPeers/min(m.probeStretch(), 2))]
 	m.chosen, m.chosenAt = nil, now
 	for _, p := range peers {
 		m.chosen = append(m.chosen, p.ID)

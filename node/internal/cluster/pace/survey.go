@@ -66,7 +66,7 @@ func (m *Monitor) survey(ctx context.Context, now time.Time) (c timing.Condition
 // calm returns the conditions of this cluster without any delay.
 func (m *Monitor) calm() timing.Conditions {
 	format := m.peers.Format() // Without a cluster, there are no sessions to lengthen.
-	return timing.Conditions{Crowd: m.peers.Gossip.Slowdown(), VotersRenew: format == 0 || format >= base.PromiseFormat}
+	return timing.Conditions{Slowdown: m.peers.Gossip.Slowdown(), VotersRenew: format == 0 || format >= base.PromiseFormat}
 }
 
 // members returns the UUIDs of the members that match.
@@ -111,7 +111,7 @@ func (m *Monitor) linkLocked(id string, now time.Time) *pingedLink {
 // for their delays. A client without a pool compares itself with the other clients.
 func (m *Monitor) sampleWorkersLocked(ctx context.Context, now time.Time) (samples [][]string) {
 	size := maxSampled
-	if m.rt.Timing().Crowded {
+	if m.rt.Timing().LargeCluster {
 		size /= 2
 	}
 	alone := len(m.pools) > 0

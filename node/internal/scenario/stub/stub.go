@@ -66,7 +66,7 @@ func Start(t *testing.T, n int) (nodes []*Node) {
 		time.Sleep(100 * time.Millisecond)
 	}
 	for _, x := range nodes {
-		x.Runtime.SetConditions(timing.Conditions{Crowd: x.Peers.Gossip.Slowdown()})
+		x.Runtime.SetConditions(timing.Conditions{Slowdown: x.Peers.Gossip.Slowdown()})
 	}
 	return nodes
 }

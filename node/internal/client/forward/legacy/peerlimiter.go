@@ -54,8 +54,8 @@ func (f *Endpoint) limiterFor(node string) *peerLimiter {
 	return l
 }
 
-// A slot is one attempt's share of a peerLimiter's limits.
-type slot struct {
+// A reservation is one attempt's share of a peerLimiter's limits.
+type reservation struct {
 	limiter            *peerLimiter
 	dial               *dial
 	connected, release func()
@@ -63,8 +63,8 @@ type slot struct {
 	handshaking        atomic.Bool
 }
 
-// acquire waits until an attempt may start. The caller must close the slot.
-func (l *peerLimiter) acquire(ctx context.Context, dialTimeout time.Duration) (*slot, error) {
+// acquire waits until an attempt may start. The caller must close the reservation.
+func (l *peerLimiter) acquire(ctx context.Context, dialTimeout time.Duration) (*reservation, error) {
 	connected, release, err := l.unaccepted.Acquire(ctx)
 	if err != nil {
 		return nil, err
@@ -74,18 +74,18 @@ func (l *peerLimiter) acquire(ctx context.Context, dialTimeout time.Duration) (*
 		release()
 		return nil, err
 	}
-	return &slot{limiter: l, dial: d, connected: connected, release: release}, nil
+	return &reservation{limiter: l, dial: d, connected: connected, release: release}, nil
 }
 
 // accepted lets the next attempt start.
-func (s *slot) accepted() {
-	s.dial.accepted()
-	s.release()
+func (r *reservation) accepted() {
+	r.dial.accepted()
+	r.release()
 }
 
-func (s *slot) close() {
-	s.dial.finish()
-	s.release()
+func (r *reservation) close() {
+	r.dial.finish()
+	r.release()
 }
 
 // recentDialError returns the error of the last dial, unless the peer is reachable or the caller is chosen
@@ -109,51 +109,51 @@ func (l *peerLimiter) dialed(err error) {
 	}
 }
 
-// trace returns a context with which the transport reports its progress to the slot. If handshakes
+// trace returns a context with which the transport reports its progress to the reservation. If handshakes
 // is set, a dial lasts until its handshake ends.
-func (s *slot) trace(ctx context.Context, handshakes bool) context.Context {
+func (r *reservation) trace(ctx context.Context, handshakes bool) context.Context {
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GetConn: func(string) { s.dialing.Store(true) },
+		GetConn: func(string) { r.dialing.Store(true) },
 		GotConn: func(c httptrace.GotConnInfo) {
-			s.dial.gotConn(c)
-			s.dialing.Store(false)
-			s.limiter.dialed(nil)
-			s.connected()
+			r.dial.gotConn(c)
+			r.dialing.Store(false)
+			r.limiter.dialed(nil)
+			r.connected()
 		},
-		PutIdleConn: s.dial.putIdle,
-		DNSStart:    func(httptrace.DNSStartInfo) { s.dial.start() },
+		PutIdleConn: r.dial.putIdle,
+		DNSStart:    func(httptrace.DNSStartInfo) { r.dial.start() },
 		DNSDone: func(lookup httptrace.DNSDoneInfo) {
 			if lookup.Err != nil {
-				s.dial.end()
+				r.dial.end()
 			}
 		},
-		ConnectStart: func(_, _ string) { s.dial.start() },
+		ConnectStart: func(_, _ string) { r.dial.start() },
 		ConnectDone: func(_, _ string, err error) {
 			if err != nil || !handshakes {
-				s.dial.end()
+				r.dial.end()
 			}
 		},
 		WroteHeaderField: func(name string, _ []string) {
 			if name == ":authority" { // HTTP/2 shares a busy connection without dialing.
-				s.dial.end()
+				r.dial.end()
 			}
 		},
 		// The transport finishes a handshake even if the attempt ends or gets another connection.
-		TLSHandshakeStart: func() { s.handshake(true) },
+		TLSHandshakeStart: func() { r.handshake(true) },
 		TLSHandshakeDone: func(tls.ConnectionState, error) {
-			s.dial.end()
-			s.handshake(false)
+			r.dial.end()
+			r.handshake(false)
 		},
 	})
 }
 
 // handshake records whether the attempt has a handshake under way. Repeated reports count once.
-func (s *slot) handshake(running bool) {
+func (r *reservation) handshake(running bool) {
 	switch {
-	case s.handshaking.Swap(running) == running:
+	case r.handshaking.Swap(running) == running:
 	case running:
-		s.limiter.unaccepted.AddConnecting(1)
+		r.limiter.unaccepted.AddConnecting(1)
 	default:
-		s.limiter.unaccepted.AddConnecting(-1)
+		r.limiter.unaccepted.AddConnecting(-1)
 	}
 }

@@ -65,7 +65,7 @@ func (f *Endpoint) Forward(ctx context.Context, s *hop.Attempt, timeout time.Dur
 	if err := a.reserve(ctx, m, timeout); err != nil {
 		return hop.Result{Err: err, TimedOut: errors.Is(err, context.DeadlineExceeded)}
 	}
-	defer a.slot.close()
+	defer a.reservation.close()
 	if waited := time.Since(began); waited > base.FirstPause {
 		if now := s.Route.Likely(s.Route.Key); likely == node && now != node {
 			return hop.Result{Hint: now}
@@ -90,38 +90,38 @@ func (f *Endpoint) Forward(ctx context.Context, s *hop.Attempt, timeout time.Dur
 		if a.recheck {
 			a.limiter.refusals.stopProbing()
 		}
-		a.slot.accepted()
+		a.reservation.accepted()
 		s.Accepted()
 	})
 	// The timeout restarts. Otherwise a long queue would leave each attempt too little time.
 	limited, end := context.WithTimeout(ctx, timeout)
 	defer end()
 	a.send(limited)
-	if a.slot.dialing.Load() && limited.Err() != nil {
-		a.slot.dial.abandon()
+	if a.reservation.dialing.Load() && limited.Err() != nil {
+		a.reservation.dial.abandon()
 	}
-	if a.slot.dialing.Load() && a.result.Outcome == hop.NotRun && ctx.Err() == nil {
+	if a.reservation.dialing.Load() && a.result.Outcome == hop.NotRun && ctx.Err() == nil {
 		a.limiter.dialed(a.result.Err)
 	}
 	a.result.TimedOut = limited.Err() != nil
 	return a.result
 }
 
-// reserve gets the node's address and key, and a slot that the caller must close.
+// reserve gets the node's address and key, and a reservation that the caller must close.
 func (a *attempt) reserve(ctx context.Context, m membership.Member, timeout time.Duration) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if err := a.locate(m); err != nil {
 		return err
 	}
-	a.slot, err = a.limiter.acquire(ctx, a.rt.AttemptTimeout())
+	a.reservation, err = a.limiter.acquire(ctx, a.rt.AttemptTimeout())
 	if err != nil {
 		return fmt.Errorf("%s has not accepted earlier requests: %w", a.to, err)
 	}
 	// The key comes last, because the node may restart while the attempt waits.
 	a.key, err = a.keys.get(ctx, m)
 	if err != nil {
-		a.slot.close()
+		a.reservation.close()
 	}
 	return err
 }
@@ -143,7 +143,7 @@ func (a *attempt) locate(m membership.Member) (err error) {
 // send sends the request. The node must ask for the body before ctx ends. After that it may take as
 // long as it needs.
 func (a *attempt) send(ctx context.Context) {
-	sending, cancel := context.WithCancel(a.slot.trace(a.in.Context(), a.overPort || a.to.Scheme == "https"))
+	sending, cancel := context.WithCancel(a.reservation.trace(a.in.Context(), a.overPort || a.to.Scheme == "https"))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { // This runs once, unless the response arrives first.
 		if a.body.withhold() {
@@ -189,15 +189,15 @@ func (a *attempt) recoverAbort() {
 type attempt struct {
 	*Endpoint
 	target
-	to      *url.URL
-	key     peerKey
-	limiter *peerLimiter
-	slot    *slot
-	in      *http.Request
-	out     clientWriter
-	body    heldBody
-	proxy   httputil.ReverseProxy
-	result  hop.Result
+	to          *url.URL
+	key         peerKey
+	limiter     *peerLimiter
+	reservation *reservation
+	in          *http.Request
+	out         clientWriter
+	body        heldBody
+	proxy       httputil.ReverseProxy
+	result      hop.Result
 
 	overPort  bool   // the attempt goes to the peer's cluster port
 	welcome   bool   // the peer has accepted a probe
