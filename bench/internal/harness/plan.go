@@ -100,11 +100,11 @@ func published() plan {
 				p.loadsAt(Spread, Lock, 16, 0, 64), p.loadsAt(Owner, Put, 1, 64, 1),
 			)
 			return slices.Concat([]batch{
-				{name: "work", spec: defaults(), only: both, measures: concat(
+				{name: "work", spec: defaults(), rounds: 9, only: both, measures: concat(
 					onBothDisks, p.loadsAt(Owner, Put, 1, 64, 64), p.loadsAt(Spread, PutNew, 16, 64, 512),
 					p.loadsAt(Owner, Lock, 1, 0, 1, 64), p.loads(Get, []int{1}, []int{64}, 1), []measure{idle(5 * time.Second)},
 				)},
-				{name: "work, slow syncs", spec: slowDisk, only: both, measures: concat(onBothDisks, []measure{departures(2, graceful)})},
+				{name: "work, slow syncs", spec: slowDisk, rounds: 9, only: both, measures: concat(onBothDisks, []measure{departures(2, graceful)})},
 			}, faults(2), []batch{
 				{name: "faults, slow syncs", spec: slowDisk, only: both, sleeps: true, cold: true, measures: []measure{departures(2, killed)}},
 				{name: "unused, then writing on", spec: defaults(), only: both, cold: true, measures: concat([]measure{unused(5 * time.Second)}, p.lasting(10*time.Second, 1024))},

@@ -154,7 +154,7 @@ func ofMicros(us float64) string { return short(time.Duration(us * 1000)) }
 
 func (r *report) settings(b *strings.Builder) {
 	fmt.Fprintf(b, "\nMACHINE AND SETTINGS\n\n%s", r.machine)
-	fmt.Fprintf(b, "run       %s: %d rounds, in each every system once; each load %v after a warm-up of %v; a process for each member, all on this machine\n",
+	fmt.Fprintf(b, "run       %s: %d rounds unless the JSON says otherwise, in each every system once; each load %v after a warm-up of %v; a process for each member, all on this machine\n",
 		r.plan.name, r.plan.rounds, r.plan.each, r.plan.warm)
 	if r.plan.syncDelay > 0 {
 		fmt.Fprintf(b, "          each sync of every system was delayed by %v\n", r.plan.syncDelay)
