@@ -85,6 +85,35 @@ func TestRollout_WritesDoNotPause(t *testing.T) {
 	})
 }
 
+// A node that made no call while its shards moved does not wait for the silent address of their former owner.
+func TestRollout_CallsSkipDepartedOwner(t *testing.T) {
+	stop := func(f *fleet, i int) { f.stop(i) }
+	for name, c := range map[string]struct {
+		ephemeral bool
+		depart    func(f *fleet, i int)
+	}{
+		"Restarting": {false, stop},
+		"Replaced":   {true, stop},
+		"Crashed": {true, func(f *fleet, i int) {
+			f.Kill(i)
+			time.Sleep(45 * time.Second)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runFleet(t, fleetOptions{nodes: 4, shards: 1, ephemeral: c.ephemeral}, func(t *testing.T, f *fleet) {
+				shard := f.Node(harness.AddClient(f.Cluster)).ShardAt(1)
+				_, err := shard.Get(t.Context(), "k")
+				harness.WantErr(t, "the first read", err, nil)
+				owner := f.AwaitOwner(1)
+				c.depart(f, owner)
+				f.Isolate(owner)
+				_, err = shard.Put(harness.Within(t, 200*time.Millisecond), "k", nil, nil)
+				harness.WantErr(t, "a write after the owner has departed", err, nil)
+			})
+		})
+	}
+}
+
 // Nothing is lost if each new node crashes after a while, whether or not it has become ready by then.
 func TestRollout_Failing(t *testing.T) {
 	lifetimes := []time.Duration{42, 10, 33, 37, 39, 50, 65, 75, 80, 100, 130}
