@@ -73,7 +73,7 @@ func TestCatchUp_SendsWhatIsSmaller(t *testing.T) {
 	}{
 		"Restarted":    {missedMiB: 4, restart: true, wantStates: 1, wantMiB: 1, within: time.Second},
 		"Partitioned":  {missedMiB: 4, wantStates: 1, wantMiB: 1, within: 2 * time.Second},
-		"LargeState":   {stateMiB: 13, missedMiB: 13, restart: true, wantMiB: 18, within: 300 * time.Millisecond},
+		"LargeState":   {stateMiB: 13, missedMiB: 13, restart: true, wantMiB: 18, within: time.Second},
 		"StateRefused": {missedMiB: 4, lowDisk: true, wantStates: 3, wantMiB: 9, within: 15 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -90,16 +90,24 @@ func TestCatchUp_SendsWhatIsSmaller(t *testing.T) {
 				} else {
 					f.Reject(away, owner)
 				}
+				before, _ := harness.Inspect(f.Node(owner)).Applied(1)
 				f.lengthenLogs(owner, tt.missedMiB)
 				f.Disk(away).Low(tt.lowDisk)
 				goal, _ := harness.Inspect(f.Node(owner)).Applied(1)
+				var began time.Time // of the transfer; the time to reconnect varies by more than a heartbeat
 				took, bytes, states := f.cost(func() {
 					comeBack()
 					f.Await("the replica to catch up", func() bool {
 						applied, _ := harness.Inspect(f.Node(away)).Applied(1)
+						if applied <= before+2 {
+							began = time.Now()
+						}
 						return applied >= goal
 					})
 				})
+				if transfer := time.Since(began); tt.wantStates == 0 && transfer > 80*time.Millisecond {
+					t.Errorf("the entries after the first part took %v, want at most 80 ms", transfer)
+				}
 				if took > tt.within || bytes > tt.wantMiB*mib || states != tt.wantStates {
 					t.Errorf("got %v, %d bytes and %d states, want at most %v and %d MiB, and %d states", took, bytes, states, tt.within, tt.wantMiB, tt.wantStates)
 				}
