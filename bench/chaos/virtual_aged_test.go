@@ -1,10 +1,12 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/oarlock/oarlock/bench/chaos/internal/history"
 	"github.com/oarlock/oarlock/bench/chaos/internal/schedule"
@@ -61,7 +63,10 @@ func (v *virtualCluster) longAbsence() schedule.Fault {
 	return fault("long-absence", func(t schedule.Target) {
 		v.Kill(t.Node)
 		if running := v.c.Nodes(); len(running) > 0 {
-			_ = aging.Age{LogMiB: 3}.Fill(v.t.Context(), running[0], v.shards) // Another fault may end the writes.
+			// With another fault, there may be no quorum until this function has returned.
+			ctx, cancel := context.WithTimeout(v.t.Context(), 5*time.Second)
+			defer cancel()
+			_ = aging.Age{LogMiB: 3}.Fill(ctx, running[0], v.shards)
 		}
 	}, nil)
 }
