@@ -40,7 +40,7 @@ type options struct {
 	clusters            int
 	keep, stress        bool
 	profile             string
-	syncDelay           time.Duration
+	syncDelay, period   time.Duration
 }
 
 // Main is the main function of the program. It returns the exit status.
@@ -85,6 +85,7 @@ func parse(args []string) (o options, err error) {
 	f.StringVar(&o.systems, "systems", "", "only these systems, separated by commas; oarlock-tls and etcd-tls run only if named")
 	f.IntVar(&o.rounds, "rounds", 0, "so many rounds of everything instead of the plan's, however long that takes")
 	f.DurationVar(&o.syncDelay, "sync-delay", 0, "add this time to each sync of every system, such as 5ms for a network volume")
+	f.DurationVar(&o.period, "period", 5*time.Minute, "with -store, the length of each of the twelve periods of churn")
 	f.BoolVar(&o.keep, "keep", false, "keep the directory with the logs of the systems")
 	f.StringVar(&o.profile, "profile", "", "have each member write a CPU profile into this `directory` when it ends in order")
 	only := f.String("run", "", "only what matches this `regexp`: put, put-random, put-new, get, lock, handoff, campaign, watch, each with its case, as in 'put owner, 64 clients'; idle, unused, takeover, takeover-lock-leader, takeover-silent, handover, restart, held, footprint, fill, churn")
@@ -99,6 +100,9 @@ func parse(args []string) (o options, err error) {
 	}
 	if o.syncDelay < 0 {
 		return o, fmt.Errorf("-sync-delay is %v, want at least 0", o.syncDelay)
+	}
+	if o.period <= 0 {
+		return o, fmt.Errorf("-period is %v, want more than 0", o.period)
 	}
 	if o.clusters < 1 {
 		return o, fmt.Errorf("-clusters is %d, want at least 1", o.clusters)
@@ -119,7 +123,7 @@ func (o options) plan() plan {
 	case o.full:
 		p = full()
 	case o.store:
-		p = store()
+		p = store(o.period)
 	case o.published:
 		p = published()
 	case o.failover:

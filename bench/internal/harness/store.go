@@ -21,9 +21,9 @@ const (
 	Churn       = "churn"        // continuous Puts
 )
 
-// store returns the plan for slow effects: a full store, and a store that is written to for an
-// hour.
-func store() plan {
+// store returns the plan for slow effects: a full store, and a store that is written to for
+// twelve periods.
+func store(period time.Duration) plan {
 	return plan{
 		name: "store", rounds: 1, limit: 6 * time.Hour,
 		batches: func(plan) []batch {
@@ -32,9 +32,9 @@ func store() plan {
 			return []batch{
 				{name: "fill", spec: defaults(), only: ours(), measures: []measure{fill(1_000_000, 512, 6)}},
 				{name: "fill, an entry each", spec: defaults(), only: ours(), measures: []measure{fill(1_000_000, 16, 6)}},
-				{name: "churn", spec: defaults(), only: ours(), measures: []measure{churn(16, 12, 5*time.Minute)}},
-				{name: "churn on many shards", spec: many, only: ours(), measures: []measure{churn(64, 12, 5*time.Minute)}},
-				{name: "churn beside idle shards", spec: many, only: ours(), measures: []measure{churn(1, 5, 2*time.Minute)}},
+				{name: "churn", spec: defaults(), only: ours(), measures: []measure{churn(16, 12, period)}},
+				{name: "churn on many shards", spec: many, only: ours(), measures: []measure{churn(64, 12, period)}},
+				{name: "churn beside idle shards", spec: many, only: ours(), measures: []measure{churn(1, 5, 2*period/5)}},
 			}
 		},
 	}
