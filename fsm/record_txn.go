@@ -33,6 +33,10 @@ func (ab *applyBatch) transact(s *session, x *fsmpb.Txn) *fsmpb.Result {
 	}
 	var steps []plannedChange
 	for _, op := range ops {
+		op, err := ab.keepTaskPause(x, op)
+		if err != nil {
+			return ab.fail(err)
+		}
 		old, err := ab.liveRowFor(command.TxnOpKey(op), readsValue(op))
 		if err != nil {
 			return ab.fail(err)

@@ -37,7 +37,10 @@ func TestSet_Pause(t *testing.T) {
 		first := f.awaitRun("a")
 		must(t, set.Pause(ctx, "a"))
 		wantCause(t, first, task.ErrPaused)
-		harness.MustPut(t, f.Node(0).Shard("a"), keyspace.Tasks("tenants")+"a", `"from 0.5.0"`)
+		record := keyspace.Tasks("tenants") + "a"
+		for _, op := range []node.Op{node.DeleteOp(record), node.PutOp(record, []byte(`"from 0.5.0"`), nil)} {
+			must(t, errorOf(f.Node(0).Shard("a").Txn(ctx, node.Txn{Then: []node.Op{op}})))
+		}
 		time.Sleep(100 * time.Millisecond)
 		f.put("a", "put")
 		must(t, set.Replace(ctx, nil))

@@ -121,26 +121,6 @@ func (m *mirror) unsealGate(ctx context.Context) error {
 	return err
 }
 
-// keepPause corrects a changed record if an old process has overwritten its pause. paused has the
-// keys that were paused before the change, and is updated.
-func (m *mirror) keepPause(ctx context.Context, paused map[string]bool, key string, record *taskstore.Record) (err error) {
-	if paused[key] && !record.Paused {
-		err = m.runner.retry(ctx, "read a pause", func(ctx context.Context) (err error) {
-			record.Paused, err = m.runner.store.RestorePause(ctx, key)
-			if record.Paused { // The key stays paused here even if its record cannot be written.
-				return nil
-			}
-			return err
-		})
-	}
-	if record.Paused {
-		paused[key] = true
-	} else {
-		delete(paused, key)
-	}
-	return err
-}
-
 // storable returns the definition without what the cluster's format does not allow yet. A stored
 // definition with new fields proves the format to a node that has yet to learn of it.
 func storable(n *node.Node, d, stored taskstore.Definition) taskstore.Definition {

@@ -87,10 +87,6 @@ func (m *mirror) follow() {
 }
 
 func (m *mirror) watch(ctx context.Context) error {
-	paused, err := m.runner.store.PausedKeys(ctx, m.shard)
-	if err != nil {
-		return err
-	}
 	loaded := false
 	for e, err := range m.shard.Watch(ctx, m.runner.prefix, &node.WatchOptions{Initial: true, Relist: true}) {
 		if err != nil {
@@ -101,11 +97,7 @@ func (m *mirror) watch(ctx context.Context) error {
 			value = e.Record.Value
 		}
 		if key := strings.TrimPrefix(e.Record.Key, m.runner.prefix); key != "" {
-			record := taskstore.ParseRecord(value)
-			if err := m.keepPause(ctx, paused, key, &record); err != nil {
-				return err
-			}
-			m.apply(key, record)
+			m.apply(key, taskstore.ParseRecord(value))
 		} else if loaded && len(value) > 0 { // The marker names a key.
 			m.restart(string(value))
 		}

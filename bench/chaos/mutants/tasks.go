@@ -9,6 +9,11 @@ func taskMutants() []mutant {
 		from: "err == nil && s.lockedByFormer",
 		to:   "false",
 	}, {
+		name: "old-client-ends-a-pause", pkg: "fsm",
+		testPkg: "fsm", run: "TestMachine_Txn_KeepsTaskPause", check: `want "paused:2"`,
+		from: "!isTaskRecord(key)",
+		to:   "true",
+	}, {
 		name: "key-lock-is-unguarded", pkg: task,
 		testPkg: task, run: "TestHolder_Guards", check: "a key's lock after the hold",
 		from: "h.guarded().Lock(ctx, r.supervisor.lockName(), nil)",

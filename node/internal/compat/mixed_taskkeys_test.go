@@ -5,8 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/compat/rig"
 	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
@@ -20,26 +18,16 @@ func TestMixed_TaskKeys(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
 	ctx, old, c := t.Context(), rig.BuildRelease(t, "0.5.0"), rig.Stopped(t, 1)
-	config := node.Config{MaxFormat: 5, Name: "new", Dir: t.TempDir(), Bind: "127.0.0.1:0", Bootstrap: 1, Shards: 1, Logger: hclog.NewNullLogger()}
-	n, err := node.Open(ctx, config)
-	must(t, err)
-	defer n.Close()
-	c.Start(0, old, rig.Config{"NoReplicas": true, "Bootstrap": 0, "Shards": 0, "Join": []string{n.Addr()}})
-	c.AwaitReady() // The release can join only before the format is raised.
-	config.MaxFormat, config.Bind = 0, n.Addr()
-	must(t, n.Close())
-	n, err = node.Open(ctx, config)
-	must(t, err)
-	defer n.Close()
-	c.Await("the format is raised", func() bool { return n.ClusterFormat() > 5 })
+	n := upgradeBesideClient(t, c, old, 1)[0]
+	const paused = tenants.InPool + "/paused" // The old worker finds the set by the key.
 
 	placed, err := task.Open[string](ctx, n, tenants.OnShards, &task.Options{PerKey: true})
 	must(t, err)
 	pooled, err := tenants.Open(ctx, n, tenants.InPool)
 	must(t, err)
 	must(t, placed.Put(ctx, "placed", "v"))
-	must(t, pooled.Replace(ctx, map[string]string{"locked": "v", "paused": "v"}))
-	must(t, pooled.Pause(ctx, "paused"))
+	must(t, pooled.Replace(ctx, map[string]string{"locked": "v", paused: "v"}))
+	must(t, pooled.Pause(ctx, paused))
 	started := make(chan struct{}, 10)
 	batch, finishBatch := context.WithCancel(ctx)
 	defer finishBatch()
@@ -87,11 +75,12 @@ func TestMixed_TaskKeys(t *testing.T) {
 	if !ranOnOld("locked", time.Minute) {
 		t.Error("the old worker did not start the key after its lock was released")
 	}
-	if ranOnOld("paused", time.Second) || ranOnOld("placed", time.Second) {
+	c.Must(0, protocol.Request{Op: "put-task", Key: paused, Value: "changed"})
+	if ranOnOld(paused, time.Second) || ranOnOld("placed", time.Second) {
 		t.Error("the old worker started a key that is paused or placed by PerKey")
 	}
-	must(t, pooled.Resume(ctx, "paused"))
-	if !ranOnOld("paused", time.Minute) {
+	must(t, pooled.Resume(ctx, paused))
+	if !ranOnOld(paused, time.Minute) {
 		t.Error("the old worker did not start the resumed key")
 	}
 }

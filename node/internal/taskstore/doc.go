@@ -6,5 +6,6 @@
 //
 // A pause is stored twice. The pause record decides, and is a condition of every write. The task's own
 // record repeats the pause as a prefix of its value. One watch thus sees all changes in order, and
-// release 0.5.0, which cannot decode such a value, does not start the task.
+// release 0.5.0, which cannot decode such a value, does not start the task. Package fsm keeps the prefix
+// when that release writes the record, so every transaction here must have a condition.
 package taskstore
