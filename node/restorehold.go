@@ -153,7 +153,7 @@ func (s *Shard) awaitJobHold(ctx context.Context, job string, wait time.Duration
 			}
 		}
 		if !listed {
-			n.rt.Log.Warn("job is held after a restore: mark it complete if it ran after the backup, and resume jobs", "shard", g.local.ID, "job", job)
+			n.rt.Log.Warn("job is held after a restore or a recovery: mark it complete if it has already run, and resume jobs", "shard", g.local.ID, "job", job)
 			defer n.jobHold.list(HeldJob{Shard: int(g.local.ID), Name: job})()
 		}
 		select {

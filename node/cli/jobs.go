@@ -111,7 +111,7 @@ runs the job: a record in another shard does not stop it.`,
 
 func (a *app) jobsHeldCommand() *cobra.Command {
 	return a.remote(&cobra.Command{
-		Use: "held", Short: "List the jobs that wait on the node at --url after a restore",
+		Use: "held", Short: "List the jobs that wait on the node at --url after a restore or a recovery",
 	}, func(r *run) error {
 		held, err := ask(r, r.client.HeldJobs)
 		if err != nil {
@@ -128,7 +128,7 @@ func (a *app) jobsHeldCommand() *cobra.Command {
 }
 
 func (a *app) jobsResumeCommand() *cobra.Command {
-	return a.remote(&cobra.Command{Use: "resume", Short: "Let jobs and schedules run after a restore"}, func(r *run) error {
+	return a.remote(&cobra.Command{Use: "resume", Short: "Let jobs and schedules run after a restore or a recovery"}, func(r *run) error {
 		if err := r.confirm("Jobs start again. Any job that ran after the backup, and is not recorded as completed, runs a second time."); err != nil {
 			return err
 		}

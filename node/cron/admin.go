@@ -17,7 +17,7 @@ type Status struct {
 	Name     string
 	Schedule string // description of the Schedule, if it has a String method
 	Paused   bool
-	Held     bool // nothing runs, because the cluster was restored; see node.Node.JobsHeld
+	Held     bool // nothing runs, after a restore or a recovery; see node.Node.JobsHeld
 	Nodes    int  // number of nodes that are calling Run
 
 	// Next is the oldest due time that is neither completed nor skipped, or zero if there is none.

@@ -54,6 +54,6 @@ func (r *runner) completeMarked(st *state) error {
 func (r *runner) warnHeld(due time.Time) {
 	if !due.Equal(r.heldDue) {
 		r.heldDue = due
-		r.opts.Logger.Warn("cron run is held after a restore: mark it complete if it ran after the backup, and resume jobs", "due", due)
+		r.opts.Logger.Warn("cron run is held after a restore or a recovery: mark it complete if it has already run, and resume jobs", "due", due)
 	}
 }

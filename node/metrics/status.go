@@ -64,7 +64,7 @@ func statusFamilies() []statusFamily {
 		{gauge("oarlock_live_value_invalid", "1 for each record that a Live value on this node refuses.", "shard", "key"), badValues},
 		single(gauge("oarlock_certificate_problem", "1 while the node's certificate or its renewal is unusable."), func(v local) float64 { return oneIf(v.certificate != nil) }),
 		single(gauge("oarlock_insecure", "1 if the node accepts plaintext."), func(v local) float64 { return oneIf(v.Insecure) }),
-		single(gauge("oarlock_jobs_held", "1 while jobs are held after a restore."), func(v local) float64 { return oneIf(v.JobsHeld) }),
+		single(gauge("oarlock_jobs_held", "1 while jobs are held after a restore or a recovery."), func(v local) float64 { return oneIf(v.JobsHeld) }),
 		single(gauge("oarlock_format_version", "The cluster's format version."), func(v local) uint32 { return v.FormatInUse }),
 
 		{gauge("oarlock_failover_seconds", "Estimated longest failover of a shard under the current conditions.", "cause"), func(v local, emit emitFunc) {
