@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/definitions"
@@ -77,11 +78,11 @@ func (p placement) establish(ctx context.Context, n *node.Node, name string) err
 			stored = p
 			_, err = n.Shard(keyspace.Kinds).CompareAndSwap(ctx, keyspace.Kinds+name, 0, p.encode(), nil)
 		}
-		transient := errors.Is(err, node.ErrConflict) || errors.Is(err, node.ErrNoQuorum) || errors.Is(err, node.ErrUnknown)
+		transient := errors.Is(err, node.ErrConflict) || base.IsOutage(err)
 		switch {
 		case err == nil && stored != p:
 			return fmt.Errorf("%w: it runs on %v, but Options.Pool selects %v", ErrMismatch, stored, p)
-		case !transient || errors.Is(err, node.ErrClosed) || ctx.Err() != nil:
+		case !transient || ctx.Err() != nil:
 			return err
 		}
 		syncx.Sleep(ctx, retryInterval) // If ctx ends, the next read reports its cause.

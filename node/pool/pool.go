@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/client/call"
@@ -68,21 +69,16 @@ type Pool struct {
 // The other errors are those of node.Shard.Put. Open can be repeated after any of them.
 func Open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool, error) {
 	p, err := open(ctx, n, name, partitions)
-	for isTransient(err) && syncx.Sleep(ctx, retryInterval) { // Each call gives up after RequestTimeout.
+	for base.IsOutage(err) && syncx.Sleep(ctx, retryInterval) { // Each call gives up after RequestTimeout.
 		p, err = open(ctx, n, name, partitions)
 	}
-	if cause := context.Cause(ctx); isTransient(err) && !errors.Is(err, cause) {
+	if cause := context.Cause(ctx); base.IsOutage(err) && !errors.Is(err, cause) {
 		err = fmt.Errorf("%w: %w", err, cause)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open pool %.200q: %w", name, err)
 	}
 	return p, nil
-}
-
-// isTransient reports whether a call failed for lack of a quorum on a node that still runs.
-func isTransient(err error) bool {
-	return (errors.Is(err, node.ErrNoQuorum) || errors.Is(err, node.ErrUnknown)) && !errors.Is(err, node.ErrClosed)
 }
 
 func open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool, error) {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/assign"
 )
@@ -79,7 +80,7 @@ func (p *Pool) follow(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case isTransient(err), errors.Is(err, node.ErrCompacted):
+		case base.IsOutage(err), errors.Is(err, node.ErrCompacted):
 			syncx.Sleep(ctx, retryInterval)
 		case err != nil:
 			return err

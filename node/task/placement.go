@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
@@ -47,8 +48,7 @@ func define(ctx context.Context, n *node.Node, name string, d taskstore.Definiti
 		if err == nil && record.Mod == 0 {
 			err = putUnless(ctx, n, storable(n, d, taskstore.Definition{}), node.KeyExists(key))
 		}
-		transient := errors.Is(err, node.ErrNoQuorum) || errors.Is(err, node.ErrUnknown)
-		if !transient || errors.Is(err, node.ErrClosed) || ctx.Err() != nil {
+		if !base.IsOutage(err) || ctx.Err() != nil {
 			return nil, err
 		}
 		if known := definitions.Borrow(ctx, n, definitionTopic+name); known != nil {

@@ -70,6 +70,11 @@ func IsShardReply(err, target error) bool {
 	return errors.Is(err, target) && !errors.Is(err, ErrNoQuorum) && !errors.Is(err, ErrUnknown)
 }
 
+// IsOutage reports whether a call failed for lack of a quorum on a node that still runs.
+func IsOutage(err error) bool {
+	return (errors.Is(err, ErrNoQuorum) || errors.Is(err, ErrUnknown)) && !errors.Is(err, ErrClosed)
+}
+
 // CheckResult converts the failure statuses that are common to all writes into errors.
 func CheckResult(what string, res *fsmpb.Result, err error) (*fsmpb.Result, error) {
 	if err != nil {
