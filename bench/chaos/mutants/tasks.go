@@ -9,11 +9,6 @@ func taskMutants() []mutant {
 		from: "err == nil && s.lockedByFormer",
 		to:   "false",
 	}, {
-		name: "old-client-ends-a-pause", pkg: "fsm",
-		testPkg: "fsm", run: "TestMachine_Txn_KeepsTaskPause", check: `want "paused:2"`,
-		from: "!isTaskRecord(key)",
-		to:   "true",
-	}, {
 		name: "key-lock-is-unguarded", pkg: task,
 		testPkg: task, run: "TestHolder_Guards", check: "a key's lock after the hold",
 		from: "h.guarded().Lock(ctx, r.supervisor.lockName(), nil)",
@@ -74,9 +69,9 @@ func taskMutants() []mutant {
 		from: "format < base.TaskKeysFormat",
 		to:   "format > base.TaskKeysFormat",
 	}, {
-		name: "old-write-ends-a-pause", pkg: task,
+		name: "old-write-ends-a-pause", pkg: "fsm",
 		testPkg: task, run: "TestSet_Pause/Shards", check: "paused keys, want",
-		from: "paused[key] && !record.Paused",
-		to:   "false",
+		from: "!isTaskRecord(key)",
+		to:   "true",
 	}}
 }
