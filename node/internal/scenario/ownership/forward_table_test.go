@@ -43,7 +43,12 @@ func TestNode_Forward_BehavesLikeNetHTTP(t *testing.T) {
 		handler := func(w http.ResponseWriter, r *http.Request) { table[strings.Split(r.URL.Path, "/")[1]].serve(w, r) }
 		const plain = 9
 		s.timeout = serverTimeout
-		s.serve(plain, nil, noteConnection(http.HandlerFunc(handler)))
+		s.serve(plain, nil, noteConnection(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			handler(w, r)
+			if r.MultipartForm != nil { // The HTTP/2 server of Go 1.27 leaves the files.
+				_ = r.MultipartForm.RemoveAll()
+			}
+		})))
 		s.forward(c, handler, noteConnection)
 		for name, b := range table {
 			if b.ask == nil {

@@ -62,6 +62,7 @@ func (a *Arrival) Run(w http.ResponseWriter, route *hop.Route, serve func(http.R
 		respondNotOwner(w, route.Likely(route.Key))
 		return
 	}
+	settled := origin != nil && settleExpectation(w) // Requests of 0.1.0 start only with their body.
 	body, err := f.awaitStart(w, r, o, origin)
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded), err == nil && o.Check() != nil:
@@ -79,7 +80,7 @@ func (a *Arrival) Run(w http.ResponseWriter, route *hop.Route, serve func(http.R
 		r.Body, r.ContentLength, r.TransferEncoding = http.NoBody, 0, nil
 	}
 	hop.FillIn(w.Header(), hop.DecodeHeader(origin.GetResponseHeader()))
-	out := &ownerWriter{ResponseWriter: w, origin: origin, body: body}
+	out := &ownerWriter{ResponseWriter: w, origin: origin, body: body, settled: settled}
 	out.deadlines.service = f.Service
 	defer out.seal() // The handler may write nothing, or panic.
 	serve(out, o)

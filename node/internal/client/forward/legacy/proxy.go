@@ -171,7 +171,7 @@ func (a *attempt) send(ctx context.Context) {
 		}
 	}()
 	defer a.recoverAbort()
-	a.proxy.ServeHTTP(&a.out, a.in.WithContext(sending))
+	runProxy(sending, &a.proxy, &a.out, a.in)
 }
 
 // recoverAbort records the panic with which the proxy reports an incomplete response.

@@ -22,6 +22,8 @@ type ownerWriter struct {
 	deadlines remoteDeadlines
 	sealed    bool
 	expired   atomic.Bool // a read deadline in the past has canceled the context of the connection
+
+	settled bool // the result of settleExpectation
 }
 
 func (w *ownerWriter) WriteHeader(status int) {
@@ -78,8 +80,9 @@ func (w *ownerWriter) seal() {
 		}
 	}
 	h.Set(replyHeader, reply)
-	if w.origin.GetProtoMajor() > 1 && !w.body.ended.Load() || w.expired.Load() {
-		// HTTP/2 is full duplex. An HTTP/1 server would otherwise discard the rest of the body.
+	duplex := w.origin.GetProtoMajor() > 1 || w.settled
+	if duplex && !w.body.ended.Load() || w.expired.Load() {
+		// An HTTP/1 server would otherwise discard the rest of the body.
 		h.Set("Connection", "close")
 	}
 }
