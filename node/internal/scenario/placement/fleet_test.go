@@ -28,8 +28,9 @@ type fleet struct {
 	shards  int
 	traffic harness.RaftTraffic
 
-	mu       sync.Mutex // guards warnings
+	mu       sync.Mutex // guards the fields below
 	warnings []string
+	departed []string // the names of the members that aging has added
 }
 
 type fleetOptions struct {
@@ -54,6 +55,9 @@ func runFleet(t *testing.T, o fleetOptions, test func(t *testing.T, f *fleet)) {
 		}
 		f.mu.Lock()
 		f.warnings = nil // A large bootstrap may briefly relay calls.
+		for i := o.nodes; i < c.Len(); i++ {
+			f.departed = append(f.departed, fmt.Sprint("node-", i))
+		}
 		f.mu.Unlock()
 		test(t, f)
 	})
@@ -63,7 +67,9 @@ func runFleet(t *testing.T, o fleetOptions, test func(t *testing.T, f *fleet)) {
 func (f *fleet) Accept(name string, level hclog.Level, msg string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if level >= hclog.Warn {
+	// The log sums up repeated lines up to a minute later.
+	fromAging := msg == "member failed" && slices.Contains(f.departed, fmt.Sprint(args[1]))
+	if level >= hclog.Warn && !fromAging {
 		f.warnings = append(f.warnings, fmt.Sprintln(time.Now().Format("04:05.000"), name, msg, args))
 	}
 }
