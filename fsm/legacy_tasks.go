@@ -13,28 +13,32 @@ import (
 // task. An old client would overwrite that prefix. It changes tasks in transactions without conditions,
 // whereas newer clients always have a condition.
 
+// These values are part of format 6, so they stay the same even if package task changes its records.
 const (
 	taskRecords  = "oarlock/task/" // followed by SET/KEY
 	pausedPrefix = "paused:"
 )
 
-// keepTaskPause returns the operation to apply in place of op, which is part of x. If an old client
-// writes or deletes a paused task, the result writes the prefix and the new value, if any.
-func (ab *applyBatch) keepTaskPause(x *fsmpb.Txn, op *fsmpb.TxnOp) (*fsmpb.TxnOp, error) {
-	key := command.TxnOpKey(op)
-	if ab.state.counters.version < 6 || len(x.If) > 0 || readsValue(op) || !isTaskRecord(key) {
-		return op, nil
+// isOldTaskWrite reports whether op, which is part of x, is an old client's put or deletion of a task.
+func (ab *applyBatch) isOldTaskWrite(x *fsmpb.Txn, op *fsmpb.TxnOp) bool {
+	if ab.state.counters.version < 6 || len(x.If) > 0 || readsValue(op) {
+		return false
 	}
-	old, err := ab.liveRowFor(key, true)
-	if err != nil || old == nil || !bytes.HasPrefix(old.Value, []byte(pausedPrefix)) {
-		return op, err
+	return isTaskRecord(command.TxnOpKey(op))
+}
+
+// keepTaskPause returns the operation to apply in place of an old client's write. If the task is
+// paused, the result writes the prefix and the new value, if any. old is nil if the task is absent.
+func keepTaskPause(op *fsmpb.TxnOp, old *row) *fsmpb.TxnOp {
+	if old == nil || !bytes.HasPrefix(old.Value, []byte(pausedPrefix)) {
+		return op
 	}
 	value := bytes.TrimPrefix(op.GetPut().GetValue(), []byte(pausedPrefix))
 	if len(pausedPrefix)+len(value) > MaxValue { // No release writes a task of that size.
-		return op, nil
+		return op
 	}
-	put := &fsmpb.Put{Key: key, Value: append([]byte(pausedPrefix), value...)}
-	return &fsmpb.TxnOp{Kind: &fsmpb.TxnOp_Put{Put: put}}, nil
+	put := &fsmpb.Put{Key: command.TxnOpKey(op), Value: append([]byte(pausedPrefix), value...)}
+	return &fsmpb.TxnOp{Kind: &fsmpb.TxnOp_Put{Put: put}}
 }
 
 func isTaskRecord(key []byte) bool {

@@ -33,13 +33,13 @@ func (ab *applyBatch) transact(s *session, x *fsmpb.Txn) *fsmpb.Result {
 	}
 	var steps []plannedChange
 	for _, op := range ops {
-		op, err := ab.keepTaskPause(x, op)
+		oldTaskWrite := ab.isOldTaskWrite(x, op)
+		old, err := ab.liveRowFor(command.TxnOpKey(op), readsValue(op) || oldTaskWrite)
 		if err != nil {
 			return ab.fail(err)
 		}
-		old, err := ab.liveRowFor(command.TxnOpKey(op), readsValue(op))
-		if err != nil {
-			return ab.fail(err)
+		if oldTaskWrite {
+			op = keepTaskPause(op, old)
 		}
 		answer, rec, reason := planTxnOp(s, op, old)
 		if reason != "" {

@@ -2,8 +2,12 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/cluster/departure"
 )
@@ -33,5 +37,30 @@ func init() {
 		v := *s.(*Shard)
 		v.onQueued = f
 		return &v
+	}
+	bridge.AwaitFormat = func(ctx context.Context, s bridge.Shard, format uint32) error {
+		return s.(*Shard).awaitFormat(ctx, format)
+	}
+}
+
+func (s *Shard) awaitFormat(ctx context.Context, format uint32) error {
+	const interval = 50 * time.Millisecond
+	ctx, end, err := callctx.Begin(ctx, s.n.rt, true)
+	if err != nil {
+		return err
+	}
+	defer end()
+	g, err := s.resolve(ctx)
+	if err != nil {
+		return err
+	}
+	for {
+		id, err := g.router.Identify(ctx, 0)
+		if err != nil || id.GetFormat() >= format {
+			return err
+		}
+		if !syncx.Sleep(ctx, interval) {
+			return base.ContextError(ctx, fmt.Sprintf("wait for shard %d to reach format %d", s.ID(), format), false)
+		}
 	}
 }

@@ -3,6 +3,7 @@ package task_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/internal/taskstore"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
@@ -90,6 +92,47 @@ func TestOldFormat(t *testing.T) {
 		})
 		f.stop(slow.node)
 		f.wantAnswer((slow.node+1)%3, slow.Key, "", "v")
+	})
+}
+
+// Shards reach format 6 one after another. Even the earliest pause outlasts a write of release 0.5.0.
+func TestOldFormat_PauseDuringRise(t *testing.T) {
+	maxFormat := uint32(5)
+	held := &nodetest.Options{Shards: 16, Config: func(_ int, c *node.Config) { c.MaxFormat = maxFormat }}
+	withCluster(t, 3, held, "", func(t *testing.T, f *fleet) {
+		maxFormat = 0
+		for i := range 2 {
+			f.Shutdown(i)
+			f.Restart(i)
+			f.AwaitSettled()
+		}
+		ctx, n, set := t.Context(), f.Node(0), f.open(0).set
+		var pauses sync.WaitGroup
+		for i := range 32 {
+			key := fmt.Sprint("key-", i)
+			must(t, set.Put(ctx, key, "v"))
+			pauses.Go(func() { // Stops after the rise.
+				for n.ClusterFormat() < 6 && ctx.Err() == nil {
+					time.Sleep(5 * time.Millisecond)
+				}
+				pauseErr := set.Pause(ctx, key)
+				name := keyspace.Tasks("tenants") + key
+				_, writeErr := n.Shard(key).Txn(ctx, node.Txn{Then: []node.Op{node.PutOp(name, []byte(`"old"`), nil)}})
+				record, readErr := n.Shard(key).Get(ctx, name)
+				if err := errors.Join(pauseErr, writeErr, readErr); err != nil {
+					t.Errorf("key %s: %v", key, err)
+				} else if !taskstore.ParseRecord(record.Value).Paused {
+					t.Errorf("the old write ended the pause of %s", key)
+				}
+			})
+		}
+		f.Shutdown(2)
+		for i := range 3 { // Each rise takes a round trip.
+			f.Delay(i, (i+1)%3, 20*time.Millisecond, 0)
+		}
+		f.Restart(2)
+		f.Await("the format rises", func() bool { return n.ClusterFormat() >= 6 })
+		pauses.Wait()
 	})
 }
 

@@ -71,7 +71,12 @@ func taskMutants() []mutant {
 	}, {
 		name: "old-write-ends-a-pause", pkg: "fsm",
 		testPkg: task, run: "TestSet_Pause/Shards", check: "paused keys, want",
-		from: "!isTaskRecord(key)",
-		to:   "true",
+		from: "isTaskRecord(command.TxnOpKey(op))",
+		to:   "false",
+	}, {
+		name: "pause-precedes-shard-format", pkg: "node/internal/taskstore",
+		testPkg: task, run: "TestOldFormat_PauseDuringRise", check: "ended the pause",
+		from: "s.n.Shard(key), base.TaskKeysFormat",
+		to:   "s.n.Shard(key), base.MinFormat",
 	}}
 }

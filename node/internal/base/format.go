@@ -47,7 +47,8 @@ const (
 const (
 	// TimeMarksFormat stores one timeline for each shard instead of an age in each record.
 	TimeMarksFormat = 6
-	// TaskKeysFormat lets a task's key have its own lock, a pause and a placement of its own.
+	// TaskKeysFormat lets a task's key have its own lock, a pause and a placement of its own. The
+	// state machine keeps a pause when release 0.5.0 writes the key.
 	TaskKeysFormat = 6
 	// RecoveryFormat lets a stopped shard continue in a new Raft group, and lets nodes keep spare copies.
 	RecoveryFormat = 6

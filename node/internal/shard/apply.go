@@ -108,12 +108,13 @@ func (rep *Replica) Halted(err error) {
 	rep.rt.Fail(err)
 }
 
-// noteFormat records in the data directory that a local shard has reached a newer format version.
+// noteFormat records the shard's format version, in memory and then in the data directory.
 // Open then rejects an older binary with a clear error. Until the version is recorded, such a
 // binary fails a moment later, when the shard's state rejects it.
-func (s *shared) noteFormat(version uint32) {
-	s.rt.Tasks.Go(func() { // Stops when the version is recorded.
-		err := s.dir.Update(func(st *datadir.State) bool {
+func (rep *Replica) noteFormat(version uint32) {
+	rep.format.Store(version)
+	rep.rt.Tasks.Go(func() { // Stops when the version is recorded.
+		err := rep.dir.Update(func(st *datadir.State) bool {
 			if st.Newest >= version {
 				return false
 			}
@@ -121,7 +122,7 @@ func (s *shared) noteFormat(version uint32) {
 			return true
 		})
 		if err != nil {
-			s.rt.Fail(err)
+			rep.rt.Fail(err)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // ErrNoKey is the error for a key that is not in the set.
@@ -21,6 +22,10 @@ func (s *Store) Pause(ctx context.Context, key string) error {
 	if format := s.n.ClusterFormat(); format < base.TaskKeysFormat {
 		return fmt.Errorf("%w: a pause needs cluster format %d, but the cluster has format %d: finish the upgrade",
 			errors.ErrUnsupported, base.TaskKeysFormat, format)
+	}
+	// Until the shard has that format too, a write of release 0.5.0 would end the pause.
+	if err := bridge.AwaitFormat(ctx, s.n.Shard(key), base.TaskKeysFormat); err != nil {
+		return err
 	}
 	return s.setPaused(ctx, key, true)
 }

@@ -1539,6 +1539,7 @@ type Identity struct {
 	Lagging       []string               `protobuf:"bytes,9,rep,name=lagging,proto3" json:"lagging,omitempty"`                                  // nodes whose voters do not follow the log
 	Recent        bool                   `protobuf:"varint,10,opt,name=recent,proto3" json:"recent,omitempty"`                                  // the ownership is so new that a healthy voter may still be lagging
 	RecoveryBase  uint64                 `protobuf:"varint,120,opt,name=recovery_base,json=recoveryBase,proto3" json:"recovery_base,omitempty"` // see Recovery
+	Format        uint32                 `protobuf:"varint,11,opt,name=format,proto3" json:"format,omitempty"`                                  // of the shard; 0.5.0 leaves it zero
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1646,6 +1647,13 @@ func (x *Identity) GetRecent() bool {
 func (x *Identity) GetRecoveryBase() uint64 {
 	if x != nil {
 		return x.RecoveryBase
+	}
+	return 0
+}
+
+func (x *Identity) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
 	}
 	return 0
 }
@@ -4207,7 +4215,7 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\brevision\x18\x04 \x01(\x04R\brevision\x12\x1c\n" +
 	"\tcompacted\x18\x05 \x01(\x04R\tcompacted\"1\n" +
 	"\bIdentify\x12%\n" +
-	"\x0elagging_shards\x18\x01 \x03(\rR\rlaggingShards\"\xab\x02\n" +
+	"\x0elagging_shards\x18\x01 \x03(\rR\rlaggingShards\"\xc3\x02\n" +
 	"\bIdentity\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x1a\n" +
@@ -4220,7 +4228,8 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\alagging\x18\t \x03(\tR\alagging\x12\x16\n" +
 	"\x06recent\x18\n" +
 	" \x01(\bR\x06recent\x12#\n" +
-	"\rrecovery_base\x18x \x01(\x04R\frecoveryBase\"#\n" +
+	"\rrecovery_base\x18x \x01(\x04R\frecoveryBase\x12\x16\n" +
+	"\x06format\x18\v \x01(\rR\x06format\"#\n" +
 	"\aBelongs\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\x04R\areplica\"#\n" +
 	"\tBelonging\x12\x16\n" +

@@ -1452,6 +1452,11 @@ func (m *Identity) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0xc0
 	}
+	if m.Format != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Format))
+		i--
+		dAtA[i] = 0x58
+	}
 	if m.Recent {
 		i--
 		if m.Recent {
@@ -4595,6 +4600,9 @@ func (m *Identity) SizeVT() (n int) {
 	}
 	if m.Recent {
 		n += 2
+	}
+	if m.Format != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Format))
 	}
 	if m.RecoveryBase != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.RecoveryBase))
@@ -8869,6 +8877,25 @@ func (m *Identity) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Recent = bool(v != 0)
+		case 11:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Format", wireType)
+			}
+			m.Format = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Format |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		case 120:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field RecoveryBase", wireType)
