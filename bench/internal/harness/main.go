@@ -85,7 +85,7 @@ func parse(args []string) (o options, err error) {
 	f.StringVar(&o.systems, "systems", "", "only these systems, separated by commas; oarlock-tls and etcd-tls run only if named")
 	f.IntVar(&o.rounds, "rounds", 0, "so many rounds of everything instead of the plan's, however long that takes")
 	f.DurationVar(&o.syncDelay, "sync-delay", 0, "add this time to each sync of every system, such as 5ms for a network volume")
-	f.DurationVar(&o.period, "period", 5*time.Minute, "with -store, the length of each of the twelve periods of churn")
+	f.DurationVar(&o.period, "period", 5*time.Minute, "with -store, scales the three churn runs, which last 12, 12 and 2 periods")
 	f.BoolVar(&o.keep, "keep", false, "keep the directory with the logs of the systems")
 	f.StringVar(&o.profile, "profile", "", "have each member write a CPU profile into this `directory` when it ends in order")
 	only := f.String("run", "", "only what matches this `regexp`: put, put-random, put-new, get, lock, handoff, campaign, watch, each with its case, as in 'put owner, 64 clients'; idle, unused, takeover, takeover-lock-leader, takeover-silent, handover, restart, held, footprint, fill, churn")
