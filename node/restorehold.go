@@ -75,7 +75,7 @@ func (n *Node) HeldJobs() []HeldJob {
 }
 
 // ResumeJobs ends the job hold of a restore or a recovery, on all nodes and shards. First call
-// [Shard.CompleteJob] for each job that completed after the backup, or it runs again.
+// [Shard.CompleteJob] for each job whose completion was lost, or the job runs again.
 //
 // ResumeJobs does nothing if jobs are not held. Its errors are those of [Shard.Put], and it is safe
 // to call again after any of them.
@@ -97,8 +97,8 @@ func (n *Node) ResumeJobs(ctx context.Context) error {
 }
 
 // CompleteJob records a job as completed without running it, so that [Shard.RunOnce] returns result
-// and [ErrAlreadyDone]. keep is as in [JobOptions]. Use it after a restore for jobs that completed
-// after the backup. It works whether or not jobs are held, and counts as an attempt.
+// and [ErrAlreadyDone]. keep is as in [JobOptions]. Use it for jobs whose completion a restore or a
+// recovery has lost. It works whether or not jobs are held, and counts as an attempt.
 //
 // CompleteJob returns ErrAlreadyDone if a completion is on record, and [ErrHeld] if the job is
 // running. Its other errors are those of RunOnce, and it is safe to call again after any of them.

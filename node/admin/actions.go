@@ -53,7 +53,7 @@ func actions() map[string]action {
 		},
 		"resume-jobs": {
 			Title: "Resume jobs", Back: homePage, done: "Jobs are running again.",
-			Consequence: "Every job and due time that completed after the backup runs a second time, unless it was marked complete. This cannot be undone.",
+			Consequence: "Every job and due time whose completion the restore or recovery lost runs a second time, unless it was marked complete. This cannot be undone.",
 		},
 		"backup": {
 			Title: "Download backup", Back: homePage,

@@ -129,7 +129,7 @@ func (a *app) jobsHeldCommand() *cobra.Command {
 
 func (a *app) jobsResumeCommand() *cobra.Command {
 	return a.remote(&cobra.Command{Use: "resume", Short: "Let jobs and schedules run after a restore or a recovery"}, func(r *run) error {
-		if err := r.confirm("Jobs start again. Any job that ran after the backup, and is not recorded as completed, runs a second time."); err != nil {
+		if err := r.confirm("Jobs start again. Any job whose completion the restore or recovery lost runs a second time, unless it was marked complete."); err != nil {
 			return err
 		}
 		if err := r.do(r.client.ResumeJobs); err != nil {

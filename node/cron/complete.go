@@ -8,8 +8,8 @@ import (
 )
 
 // Complete records every due time up to and including through as completed, without running it.
-// Use it after a restore, before node.Node.ResumeJobs, for the runs that completed after the
-// backup. An attempt in progress for such a due time continues, but its outcome is ignored.
+// Use it before node.Node.ResumeJobs, for the runs whose completion a restore or a recovery has
+// lost. An attempt in progress for such a due time continues, but its outcome is ignored.
 //
 // None of those due times starts once Complete has returned. Status shows them as completed as soon
 // as a node is calling Run, because only Run knows the schedule.
