@@ -82,10 +82,7 @@ func (r *seedResults) recordDiscovery(addrs []string, err error) {
 	answered := r.answered || err == nil
 	if len(addrs) > 0 && (answered != r.answered || !slices.Equal(addrs, r.discovered)) {
 		r.discovered, r.answered = addrs, answered
-		select {
-		case r.changed <- struct{}{}:
-		default:
-		}
+		signal(r.changed)
 	}
 }
 
