@@ -20,7 +20,7 @@ func TestMixed_JobHoldOfOldClient(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
 	ctx, old, c := t.Context(), rig.BuildRelease(t, "0.5.0"), rig.Stopped(t, 1)
-	nodes := upgradeBesideClient(t, c, old, 3)
+	nodes := upgradeBesideClient(t, c, old, 3, 0)
 	survivor := nodes[0]
 	c.Must(0, protocol.Request{Op: "open-features"}) // The client is the only worker of the pool.
 	c.Must(0, protocol.Request{Op: "job", Key: "monday", Value: "billed"})
@@ -75,8 +75,9 @@ func TestMixed_JobHoldOfOldClient(t *testing.T) {
 }
 
 // upgradeBesideClient returns nodes with one shard at the newest format. Node 0 of c is their client, and
-// runs the old binary. That binary can join only before the format is raised.
-func upgradeBesideClient(t *testing.T, c *rig.Cluster, old string, count int) []*node.Node {
+// runs the old binary. That binary can join only before the format is raised. A clientTTL of zero
+// selects the default.
+func upgradeBesideClient(t *testing.T, c *rig.Cluster, old string, count int, clientTTL time.Duration) []*node.Node {
 	nodes, configs := make([]*node.Node, count), make([]node.Config, count)
 	open := func(i int) {
 		n, err := node.Open(t.Context(), configs[i])
@@ -93,7 +94,7 @@ func upgradeBesideClient(t *testing.T, c *rig.Cluster, old string, count int) []
 		open(i)
 		addrs = append(addrs, nodes[i].Addr())
 	}
-	c.Start(0, old, rig.Config{"NoReplicas": true, "Bootstrap": 0, "Shards": 0, "SessionTTL": 0, "Join": addrs})
+	c.Start(0, old, rig.Config{"NoReplicas": true, "Bootstrap": 0, "Shards": 0, "SessionTTL": clientTTL, "Join": addrs})
 	c.AwaitReady()
 	for i := range count {
 		must(t, nodes[i].Ready(t.Context()))

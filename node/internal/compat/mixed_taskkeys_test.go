@@ -18,7 +18,7 @@ func TestMixed_TaskKeys(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
 	ctx, old, c := t.Context(), rig.BuildRelease(t, "0.5.0"), rig.Stopped(t, 1)
-	n := upgradeBesideClient(t, c, old, 1)[0]
+	n := upgradeBesideClient(t, c, old, 1, time.Minute)[0]
 	const paused = tenants.InPool + "/paused" // The old worker finds the set by the key.
 
 	placed, err := task.Open[string](ctx, n, tenants.OnShards, &task.Options{PerKey: true})
