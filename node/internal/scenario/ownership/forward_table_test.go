@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
@@ -45,9 +46,7 @@ func TestNode_Forward_BehavesLikeNetHTTP(t *testing.T) {
 		s.timeout = serverTimeout
 		s.serve(plain, nil, noteConnection(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			handler(w, r)
-			if r.MultipartForm != nil { // The HTTP/2 server of Go 1.27 leaves the files.
-				_ = r.MultipartForm.RemoveAll()
-			}
+			inflight.RemoveUploads(r) // The HTTP/2 server of Go 1.27 leaves the files.
 		})))
 		s.forward(c, handler, noteConnection)
 		for name, b := range table {
