@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
@@ -86,6 +87,35 @@ func TestNode_Forward_StalledBody(t *testing.T) {
 		}
 		wg.Wait()
 		_ = client.Close()
+	})
+}
+
+// If the owner's middleware rejects a body, the owner answers without waiting for the rest of that body.
+func TestNode_Forward_RejectedBody(t *testing.T) {
+	harness.Run(t, 1, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
+		h := func(http.ResponseWriter, *http.Request) { t.Error("the handler ran") }
+		w := newWeb(t, c, h)
+		next := w.forward(c.Node(0), h)
+		w.serve(0, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			wrapped := r.Clone(r.Context())
+			wrapped.Body = io.NopCloser(iotest.ErrReader(io.ErrUnexpectedEOF))
+			next.ServeHTTP(w, wrapped)
+		}), nil)
+		closed := closedClient(c, w)
+		body, client := io.Pipe()
+		defer client.Close()
+		const stall = 5 * time.Second
+		defer time.AfterFunc(stall, func() { _ = client.Close() }).Stop()
+		r, _ := http.NewRequestWithContext(harness.Within(t, time.Minute), http.MethodPost, "http://"+hostOf(closed)+"/p/", body)
+		began := time.Now()
+		res, err := w.transport().RoundTrip(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer res.Body.Close()
+		if took := time.Since(began); res.StatusCode != http.StatusBadRequest || took >= stall {
+			t.Errorf("got %d after %v, want 400 before the body ends", res.StatusCode, took)
+		}
 	})
 }
 

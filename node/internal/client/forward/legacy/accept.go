@@ -72,6 +72,7 @@ func (a *Arrival) Run(w http.ResponseWriter, route *hop.Route, serve func(http.R
 		return
 	case err != nil: // The forwarding node has given up.
 		o.Leave()
+		w.Header().Set("Connection", "close") // Otherwise the server may wait for the rest of the body.
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}
