@@ -255,7 +255,7 @@ var features = map[string][]string{
 	"node/task":      {"taskstore", "definitions", "base", "bridge", "client/call", "client/forward/inflight", "cluster/assign", "base/codec", "base/hold", "base/keyspace", "base/printable", "base/syncx"},
 
 	// This is what task and admin share.
-	"node/internal/taskstore": {"base", "base/keyspace"},
+	"node/internal/taskstore": {"base", "bridge", "base/keyspace"},
 
 	// This is what task and entity share.
 	"node/internal/definitions": {"bridge"},
