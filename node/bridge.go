@@ -44,7 +44,6 @@ func init() {
 }
 
 func (s *Shard) awaitFormat(ctx context.Context, format uint32) error {
-	const interval = 50 * time.Millisecond
 	ctx, end, err := callctx.Begin(ctx, s.n.rt, true)
 	if err != nil {
 		return err
@@ -59,7 +58,7 @@ func (s *Shard) awaitFormat(ctx context.Context, format uint32) error {
 		if err != nil || id.GetFormat() >= format {
 			return err
 		}
-		if !syncx.Sleep(ctx, interval) {
+		if !syncx.Sleep(ctx, base.MaxPause) {
 			return base.ContextError(ctx, fmt.Sprintf("wait for shard %d to reach format %d", s.ID(), format), false)
 		}
 	}

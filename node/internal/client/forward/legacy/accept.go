@@ -70,7 +70,7 @@ func (a *Arrival) Run(w http.ResponseWriter, route *hop.Route, serve func(http.R
 		o.Leave()
 		respondNotOwner(w, route.Likely(route.Key))
 		return
-	case err != nil: // The forwarding node has given up.
+	case err != nil: // The forwarding node has given up, or middleware has rejected the body.
 		o.Leave()
 		w.Header().Set("Connection", "close") // Otherwise the server may wait for the rest of the body.
 		w.WriteHeader(http.StatusBadRequest)
