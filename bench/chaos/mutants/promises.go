@@ -3,6 +3,7 @@ package main
 // promiseMutants break the rules by which voters keep sessions alive.
 func promiseMutants() []mutant {
 	const owner, expiry, scenarios = "node/internal/shard/owner", "node/internal/shard/expiry", "node/internal/scenario/sick"
+	const router = "node/internal/client/router"
 	return []mutant{{
 		name: "promise-ignores-drift", pkg: owner,
 		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
@@ -23,6 +24,41 @@ func promiseMutants() []mutant {
 		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
 		from: "!slices.Contains(ended, b.Replica)",
 		to:   "!slices.Contains(ended[:0], b.Replica)",
+	}, {
+		name: "half-of-the-promises-suffice", pkg: owner,
+		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
+		from: "2*len(counted) > witness.Voters",
+		to:   "2*len(counted) >= witness.Voters",
+	}, {
+		name: "promise-counts-twice", pkg: owner,
+		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
+		from: " && !slices.Contains(counted, p.Replica)",
+		to:   "",
+	}, {
+		name: "promise-of-nonmember-counts", pkg: owner,
+		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
+		from: "slices.Contains(witness.Members, p.Replica) && ",
+		to:   "",
+	}, {
+		name: "stale-witness-counts-promises", pkg: owner,
+		testPkg: router, run: "TestRenewal_Count_OtherMembership", check: "TwoChangesAhead",
+		from: " && MayAnswer(witness.Committed, p.PriorChange)",
+		to:   "",
+	}, {
+		name: "promise-counts-before-first-read", pkg: expiry,
+		testPkg: expiry, run: "TestPromises_Renew_AfterStart", check: "before the first read",
+		from: "if p.committed != 0 {",
+		to:   "if true {",
+	}, {
+		name: "memberships-split-promises", pkg: router,
+		testPkg: scenarios, run: "TestVoters_SplitMemberships", check: "kept by promises",
+		from: "if r.log == nil {",
+		to:   "if true {",
+	}, {
+		name: "holder-asks-only-layout", pkg: router,
+		testPkg: scenarios, run: "TestVoters_OutsideLayout", check: "kept by promises",
+		from: "x.Router.lastState.Store(part.voter)",
+		to:   "",
 	}, {
 		name: "voter-start-is-no-contact", pkg: expiry,
 		testPkg: scenarios, run: "TestVoters_Restart", check: "still trusts",

@@ -2,6 +2,8 @@ package shard
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,21 +21,24 @@ type sessionVoter struct {
 	firstLeader    sync.Once
 }
 
-// Promise renews sessions at the local replica. It returns no answers if there is none, and no voter if
-// the promises do not count toward a majority. readsGrants says whether the holder will read GrantLists.
-func (local *Local) Promise(refs []*wire.SessionRef, readsGrants bool) ([]wire.RenewReply_Answer, *wire.VoterState) {
+// Promise renews sessions at the local replica. The reply is empty if there is none. readsGrants says
+// whether the holder will read the reply's grant lists.
+func (local *Local) Promise(refs []*wire.SessionRef, readsGrants bool) *wire.RenewReply {
 	rep := local.Replica()
 	if rep == nil {
-		return nil, nil
+		return &wire.RenewReply{}
 	}
-	answers, voter := rep.promises.Renew(refs, rep.priorChange())
+	log := &wire.ReplicaLog{Shard: uint32(local.ID), Replica: rep.ID, PriorChange: rep.priorChange()}
+	reply := rep.promises.Renew(refs, log)
+	// The lists come second, so that they are at least as new as the reply's membership.
+	reply.Grants = rep.promises.GrantLists(refs)
 	if !readsGrants {
-		rep.promises.RefuseUninformed(refs, answers)
+		rep.promises.RefuseUninformed(refs, reply.GetAnswers())
 	}
 	if o := local.Owned(); o != nil {
-		o.Timers.Promised(refs, answers)
+		o.Timers.Promised(refs, reply.GetAnswers())
 	}
-	return answers, voter
+	return reply
 }
 
 // GrantLists returns the lists that must accompany the local replica's answers to a renewal.
@@ -115,7 +120,10 @@ func (rep *Replica) readMembers() {
 	}
 	var voter *wire.VoterState
 	if m.Voters[rep.ID] != "" {
-		voter = &wire.VoterState{Shard: uint32(rep.local.ID), Replica: rep.ID, Change: m.Change, Voters: uint32(len(m.Voters))}
+		voter = &wire.VoterState{
+			Shard: uint32(rep.local.ID), Replica: rep.ID, Change: m.Change, Voters: uint32(len(m.Voters)),
+			Members: slices.Sorted(maps.Keys(m.Voters)), Committed: committed,
+		}
 	}
 	rep.promises.SetMembers(voter, committed)
 }

@@ -2937,6 +2937,7 @@ type RenewReply struct {
 	Voters        []*VoterState          `protobuf:"bytes,3,rep,name=voters,proto3" json:"voters,omitempty"`                                                  // with AT_VOTER: for each shard whose promises count
 	Logged        []*SessionRef          `protobuf:"bytes,4,rep,name=logged,proto3" json:"logged,omitempty"`                                                  // with AT_OWNER: the state in the log of sessions that the voters now keep alive
 	Grants        []*GrantList           `protobuf:"bytes,100,rep,name=grants,proto3" json:"grants,omitempty"`                                                // the holder must read these before it trusts the answers
+	Logs          []*ReplicaLog          `protobuf:"bytes,101,rep,name=logs,proto3" json:"logs,omitempty"`                                                    // with AT_VOTER: for each shard whose promises may count under another voter's membership
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3006,20 +3007,90 @@ func (x *RenewReply) GetGrants() []*GrantList {
 	return nil
 }
 
+func (x *RenewReply) GetLogs() []*ReplicaLog {
+	if x != nil {
+		return x.Logs
+	}
+	return nil
+}
+
+// ReplicaLog says which membership changes a replica's log may have.
+type ReplicaLog struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	Replica       uint64                 `protobuf:"varint,2,opt,name=replica,proto3" json:"replica,omitempty"`
+	PriorChange   uint64                 `protobuf:"varint,3,opt,name=prior_change,json=priorChange,proto3" json:"prior_change,omitempty"` // at most one change follows this index
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplicaLog) Reset() {
+	*x = ReplicaLog{}
+	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplicaLog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplicaLog) ProtoMessage() {}
+
+func (x *ReplicaLog) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplicaLog.ProtoReflect.Descriptor instead.
+func (*ReplicaLog) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *ReplicaLog) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *ReplicaLog) GetReplica() uint64 {
+	if x != nil {
+		return x.Replica
+	}
+	return 0
+}
+
+func (x *ReplicaLog) GetPriorChange() uint64 {
+	if x != nil {
+		return x.PriorChange
+	}
+	return 0
+}
+
 // VoterState names a voter and the membership under which it answers.
 type VoterState struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	Replica       uint64                 `protobuf:"varint,2,opt,name=replica,proto3" json:"replica,omitempty"`
-	Change        uint64                 `protobuf:"varint,3,opt,name=change,proto3" json:"change,omitempty"` // ID of the last membership change
-	Voters        uint32                 `protobuf:"varint,4,opt,name=voters,proto3" json:"voters,omitempty"` // number of voters after that change
+	Change        uint64                 `protobuf:"varint,3,opt,name=change,proto3" json:"change,omitempty"`            // ID of the last membership change
+	Voters        uint32                 `protobuf:"varint,4,opt,name=voters,proto3" json:"voters,omitempty"`            // number of voters after that change
+	Members       []uint64               `protobuf:"varint,100,rep,packed,name=members,proto3" json:"members,omitempty"` // those voters; 0.5.0 sends none
+	Committed     uint64                 `protobuf:"varint,101,opt,name=committed,proto3" json:"committed,omitempty"`    // the membership includes all changes up to this index
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *VoterState) Reset() {
 	*x = VoterState{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3031,7 +3102,7 @@ func (x *VoterState) String() string {
 func (*VoterState) ProtoMessage() {}
 
 func (x *VoterState) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3044,7 +3115,7 @@ func (x *VoterState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoterState.ProtoReflect.Descriptor instead.
 func (*VoterState) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{36}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *VoterState) GetShard() uint32 {
@@ -3075,6 +3146,20 @@ func (x *VoterState) GetVoters() uint32 {
 	return 0
 }
 
+func (x *VoterState) GetMembers() []uint64 {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *VoterState) GetCommitted() uint64 {
+	if x != nil {
+		return x.Committed
+	}
+	return 0
+}
+
 // SilenceRequest asks a voter how long its promises to sessions last.
 type SilenceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3087,7 +3172,7 @@ type SilenceRequest struct {
 
 func (x *SilenceRequest) Reset() {
 	*x = SilenceRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3099,7 +3184,7 @@ func (x *SilenceRequest) String() string {
 func (*SilenceRequest) ProtoMessage() {}
 
 func (x *SilenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3112,7 +3197,7 @@ func (x *SilenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SilenceRequest.ProtoReflect.Descriptor instead.
 func (*SilenceRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{37}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SilenceRequest) GetHeader() *Header {
@@ -3148,7 +3233,7 @@ type SilenceReply struct {
 
 func (x *SilenceReply) Reset() {
 	*x = SilenceReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3160,7 +3245,7 @@ func (x *SilenceReply) String() string {
 func (*SilenceReply) ProtoMessage() {}
 
 func (x *SilenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3173,7 +3258,7 @@ func (x *SilenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SilenceReply.ProtoReflect.Descriptor instead.
 func (*SilenceReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{38}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SilenceReply) GetVoter() *VoterState {
@@ -3217,7 +3302,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3229,7 +3314,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3242,7 +3327,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{39}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *FollowRequest) GetHeader() *Header {
@@ -3285,7 +3370,7 @@ type FollowReply struct {
 
 func (x *FollowReply) Reset() {
 	*x = FollowReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3297,7 +3382,7 @@ func (x *FollowReply) String() string {
 func (*FollowReply) ProtoMessage() {}
 
 func (x *FollowReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3310,7 +3395,7 @@ func (x *FollowReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowReply.ProtoReflect.Descriptor instead.
 func (*FollowReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{40}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *FollowReply) GetOutcome() Outcome {
@@ -3358,7 +3443,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3370,7 +3455,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3383,7 +3468,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{41}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ChangesRequest) GetHeader() *Header {
@@ -3452,7 +3537,7 @@ type ChangesReply struct {
 
 func (x *ChangesReply) Reset() {
 	*x = ChangesReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3464,7 +3549,7 @@ func (x *ChangesReply) String() string {
 func (*ChangesReply) ProtoMessage() {}
 
 func (x *ChangesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3477,7 +3562,7 @@ func (x *ChangesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesReply.ProtoReflect.Descriptor instead.
 func (*ChangesReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{42}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ChangesReply) GetOutcome() Outcome {
@@ -3513,7 +3598,7 @@ type Plan struct {
 
 func (x *Plan) Reset() {
 	*x = Plan{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3525,7 +3610,7 @@ func (x *Plan) String() string {
 func (*Plan) ProtoMessage() {}
 
 func (x *Plan) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3538,7 +3623,7 @@ func (x *Plan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Plan.ProtoReflect.Descriptor instead.
 func (*Plan) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{43}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Plan) GetId() string {
@@ -3625,7 +3710,7 @@ type Restored struct {
 
 func (x *Restored) Reset() {
 	*x = Restored{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3637,7 +3722,7 @@ func (x *Restored) String() string {
 func (*Restored) ProtoMessage() {}
 
 func (x *Restored) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3650,7 +3735,7 @@ func (x *Restored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restored.ProtoReflect.Descriptor instead.
 func (*Restored) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{44}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Restored) GetFromCluster() string {
@@ -3703,7 +3788,7 @@ type ReplicaSet struct {
 
 func (x *ReplicaSet) Reset() {
 	*x = ReplicaSet{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3715,7 +3800,7 @@ func (x *ReplicaSet) String() string {
 func (*ReplicaSet) ProtoMessage() {}
 
 func (x *ReplicaSet) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3728,7 +3813,7 @@ func (x *ReplicaSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaSet.ProtoReflect.Descriptor instead.
 func (*ReplicaSet) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{45}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ReplicaSet) GetReplicas() []*Replica {
@@ -3786,7 +3871,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3798,7 +3883,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3811,7 +3896,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{46}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Recovery) GetBase() uint64 {
@@ -3852,7 +3937,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3864,7 +3949,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3877,7 +3962,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{47}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -3905,7 +3990,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3917,7 +4002,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3930,7 +4015,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{48}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PlanRequest) GetHeader() *Header {
@@ -3959,7 +4044,7 @@ type PlanReply struct {
 
 func (x *PlanReply) Reset() {
 	*x = PlanReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3971,7 +4056,7 @@ func (x *PlanReply) String() string {
 func (*PlanReply) ProtoMessage() {}
 
 func (x *PlanReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3984,7 +4069,7 @@ func (x *PlanReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanReply.ProtoReflect.Descriptor instead.
 func (*PlanReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{49}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PlanReply) GetStored() bool {
@@ -4026,7 +4111,7 @@ type ClusterRequest struct {
 
 func (x *ClusterRequest) Reset() {
 	*x = ClusterRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[50]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4038,7 +4123,7 @@ func (x *ClusterRequest) String() string {
 func (*ClusterRequest) ProtoMessage() {}
 
 func (x *ClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[50]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4051,7 +4136,7 @@ func (x *ClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterRequest.ProtoReflect.Descriptor instead.
 func (*ClusterRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{50}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ClusterRequest) GetHeader() *Header {
@@ -4077,7 +4162,7 @@ type ClusterReply struct {
 
 func (x *ClusterReply) Reset() {
 	*x = ClusterReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[51]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4089,7 +4174,7 @@ func (x *ClusterReply) String() string {
 func (*ClusterReply) ProtoMessage() {}
 
 func (x *ClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[51]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4102,7 +4187,7 @@ func (x *ClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterReply.ProtoReflect.Descriptor instead.
 func (*ClusterReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{51}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ClusterReply) GetPlan() *Plan {
@@ -4328,14 +4413,15 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x1d\n" +
 	"\n" +
 	"last_token\x18\x04 \x01(\x04R\tlastToken\x12\x12\n" +
-	"\x04held\x18\x05 \x03(\x04R\x04held\"\x84\x03\n" +
+	"\x04held\x18\x05 \x03(\x04R\x04held\"\xb5\x03\n" +
 	"\n" +
 	"RenewReply\x12<\n" +
 	"\aanswers\x18\x01 \x03(\x0e2\".oarlock.wire.v1.RenewReply.AnswerR\aanswers\x12\x14\n" +
 	"\x05hints\x18\x02 \x03(\tR\x05hints\x123\n" +
 	"\x06voters\x18\x03 \x03(\v2\x1b.oarlock.wire.v1.VoterStateR\x06voters\x123\n" +
 	"\x06logged\x18\x04 \x03(\v2\x1b.oarlock.wire.v1.SessionRefR\x06logged\x122\n" +
-	"\x06grants\x18d \x03(\v2\x1a.oarlock.wire.v1.GrantListR\x06grants\"\x83\x01\n" +
+	"\x06grants\x18d \x03(\v2\x1a.oarlock.wire.v1.GrantListR\x06grants\x12/\n" +
+	"\x04logs\x18e \x03(\v2\x1b.oarlock.wire.v1.ReplicaLogR\x04logs\"\x83\x01\n" +
 	"\x06Answer\x12\x16\n" +
 	"\x12ANSWER_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aRENEWED\x10\x01\x12\b\n" +
@@ -4345,13 +4431,20 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\aGRANTED\x10\x05\x12\f\n" +
 	"\bPROMISED\x10\x06\x12\b\n" +
 	"\x04KEPT\x10\a\x12\f\n" +
-	"\bRECALLED\x10\b\"l\n" +
+	"\bRECALLED\x10\b\"_\n" +
+	"\n" +
+	"ReplicaLog\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
+	"\areplica\x18\x02 \x01(\x04R\areplica\x12!\n" +
+	"\fprior_change\x18\x03 \x01(\x04R\vpriorChange\"\xa4\x01\n" +
 	"\n" +
 	"VoterState\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x16\n" +
 	"\x06change\x18\x03 \x01(\x04R\x06change\x12\x16\n" +
-	"\x06voters\x18\x04 \x01(\rR\x06voters\"\x90\x01\n" +
+	"\x06voters\x18\x04 \x01(\rR\x06voters\x12\x18\n" +
+	"\amembers\x18d \x03(\x04R\amembers\x12\x1c\n" +
+	"\tcommitted\x18e \x01(\x04R\tcommitted\"\x90\x01\n" +
 	"\x0eSilenceRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\rR\x05shard\x127\n" +
@@ -4456,7 +4549,7 @@ func file_node_internal_wire_wire_proto_rawDescGZIP() []byte {
 }
 
 var file_node_internal_wire_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_node_internal_wire_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_node_internal_wire_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_node_internal_wire_wire_proto_goTypes = []any{
 	(Outcome)(0),           // 0: oarlock.wire.v1.Outcome
 	(RenewRequest_Kind)(0), // 1: oarlock.wire.v1.RenewRequest.Kind
@@ -4497,30 +4590,31 @@ var file_node_internal_wire_wire_proto_goTypes = []any{
 	(*SessionRef)(nil),     // 36: oarlock.wire.v1.SessionRef
 	(*GrantList)(nil),      // 37: oarlock.wire.v1.GrantList
 	(*RenewReply)(nil),     // 38: oarlock.wire.v1.RenewReply
-	(*VoterState)(nil),     // 39: oarlock.wire.v1.VoterState
-	(*SilenceRequest)(nil), // 40: oarlock.wire.v1.SilenceRequest
-	(*SilenceReply)(nil),   // 41: oarlock.wire.v1.SilenceReply
-	(*FollowRequest)(nil),  // 42: oarlock.wire.v1.FollowRequest
-	(*FollowReply)(nil),    // 43: oarlock.wire.v1.FollowReply
-	(*ChangesRequest)(nil), // 44: oarlock.wire.v1.ChangesRequest
-	(*ChangesReply)(nil),   // 45: oarlock.wire.v1.ChangesReply
-	(*Plan)(nil),           // 46: oarlock.wire.v1.Plan
-	(*Restored)(nil),       // 47: oarlock.wire.v1.Restored
-	(*ReplicaSet)(nil),     // 48: oarlock.wire.v1.ReplicaSet
-	(*Recovery)(nil),       // 49: oarlock.wire.v1.Recovery
-	(*Replica)(nil),        // 50: oarlock.wire.v1.Replica
-	(*PlanRequest)(nil),    // 51: oarlock.wire.v1.PlanRequest
-	(*PlanReply)(nil),      // 52: oarlock.wire.v1.PlanReply
-	(*ClusterRequest)(nil), // 53: oarlock.wire.v1.ClusterRequest
-	(*ClusterReply)(nil),   // 54: oarlock.wire.v1.ClusterReply
-	(*fsmpb.Op)(nil),       // 55: oarlock.fsm.v1.Op
-	(*fsmpb.Result)(nil),   // 56: oarlock.fsm.v1.Result
-	(*fsmpb.Record)(nil),   // 57: oarlock.fsm.v1.Record
-	(*fsmpb.Job)(nil),      // 58: oarlock.fsm.v1.Job
+	(*ReplicaLog)(nil),     // 39: oarlock.wire.v1.ReplicaLog
+	(*VoterState)(nil),     // 40: oarlock.wire.v1.VoterState
+	(*SilenceRequest)(nil), // 41: oarlock.wire.v1.SilenceRequest
+	(*SilenceReply)(nil),   // 42: oarlock.wire.v1.SilenceReply
+	(*FollowRequest)(nil),  // 43: oarlock.wire.v1.FollowRequest
+	(*FollowReply)(nil),    // 44: oarlock.wire.v1.FollowReply
+	(*ChangesRequest)(nil), // 45: oarlock.wire.v1.ChangesRequest
+	(*ChangesReply)(nil),   // 46: oarlock.wire.v1.ChangesReply
+	(*Plan)(nil),           // 47: oarlock.wire.v1.Plan
+	(*Restored)(nil),       // 48: oarlock.wire.v1.Restored
+	(*ReplicaSet)(nil),     // 49: oarlock.wire.v1.ReplicaSet
+	(*Recovery)(nil),       // 50: oarlock.wire.v1.Recovery
+	(*Replica)(nil),        // 51: oarlock.wire.v1.Replica
+	(*PlanRequest)(nil),    // 52: oarlock.wire.v1.PlanRequest
+	(*PlanReply)(nil),      // 53: oarlock.wire.v1.PlanReply
+	(*ClusterRequest)(nil), // 54: oarlock.wire.v1.ClusterRequest
+	(*ClusterReply)(nil),   // 55: oarlock.wire.v1.ClusterReply
+	(*fsmpb.Op)(nil),       // 56: oarlock.fsm.v1.Op
+	(*fsmpb.Result)(nil),   // 57: oarlock.fsm.v1.Result
+	(*fsmpb.Record)(nil),   // 58: oarlock.fsm.v1.Record
+	(*fsmpb.Job)(nil),      // 59: oarlock.fsm.v1.Job
 }
 var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	3,  // 0: oarlock.wire.v1.OwnerRequest.header:type_name -> oarlock.wire.v1.Header
-	55, // 1: oarlock.wire.v1.OwnerRequest.op:type_name -> oarlock.fsm.v1.Op
+	56, // 1: oarlock.wire.v1.OwnerRequest.op:type_name -> oarlock.fsm.v1.Op
 	8,  // 2: oarlock.wire.v1.OwnerRequest.await:type_name -> oarlock.wire.v1.Await
 	9,  // 3: oarlock.wire.v1.OwnerRequest.read:type_name -> oarlock.wire.v1.Read
 	16, // 4: oarlock.wire.v1.OwnerRequest.identify:type_name -> oarlock.wire.v1.Identify
@@ -4533,7 +4627,7 @@ var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	18, // 11: oarlock.wire.v1.OwnerRequest.belongs:type_name -> oarlock.wire.v1.Belongs
 	20, // 12: oarlock.wire.v1.OwnerRequest.preview:type_name -> oarlock.wire.v1.Preview
 	0,  // 13: oarlock.wire.v1.OwnerReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	56, // 14: oarlock.wire.v1.OwnerReply.result:type_name -> oarlock.fsm.v1.Result
+	57, // 14: oarlock.wire.v1.OwnerReply.result:type_name -> oarlock.fsm.v1.Result
 	10, // 15: oarlock.wire.v1.OwnerReply.read:type_name -> oarlock.wire.v1.ReadResult
 	17, // 16: oarlock.wire.v1.OwnerReply.identity:type_name -> oarlock.wire.v1.Identity
 	24, // 17: oarlock.wire.v1.OwnerReply.leader:type_name -> oarlock.wire.v1.Leader
@@ -4547,10 +4641,10 @@ var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	31, // 25: oarlock.wire.v1.OwnerReply.behind:type_name -> oarlock.wire.v1.LockParty
 	3,  // 26: oarlock.wire.v1.BatchRequest.header:type_name -> oarlock.wire.v1.Header
 	5,  // 27: oarlock.wire.v1.BatchReply.replies:type_name -> oarlock.wire.v1.OwnerReply
-	57, // 28: oarlock.wire.v1.ReadResult.record:type_name -> oarlock.fsm.v1.Record
-	57, // 29: oarlock.wire.v1.RecordsPage.records:type_name -> oarlock.fsm.v1.Record
-	57, // 30: oarlock.wire.v1.Change.record:type_name -> oarlock.fsm.v1.Record
-	57, // 31: oarlock.wire.v1.Change.prev:type_name -> oarlock.fsm.v1.Record
+	58, // 28: oarlock.wire.v1.ReadResult.record:type_name -> oarlock.fsm.v1.Record
+	58, // 29: oarlock.wire.v1.RecordsPage.records:type_name -> oarlock.fsm.v1.Record
+	58, // 30: oarlock.wire.v1.Change.record:type_name -> oarlock.fsm.v1.Record
+	58, // 31: oarlock.wire.v1.Change.prev:type_name -> oarlock.fsm.v1.Record
 	14, // 32: oarlock.wire.v1.ChangesPage.changes:type_name -> oarlock.wire.v1.Change
 	22, // 33: oarlock.wire.v1.Moves.moves:type_name -> oarlock.wire.v1.Move
 	8,  // 34: oarlock.wire.v1.Listen.only:type_name -> oarlock.wire.v1.Await
@@ -4559,38 +4653,39 @@ var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	31, // 37: oarlock.wire.v1.LockInfo.holders:type_name -> oarlock.wire.v1.LockParty
 	31, // 38: oarlock.wire.v1.LockInfo.waiters:type_name -> oarlock.wire.v1.LockParty
 	34, // 39: oarlock.wire.v1.JobsPage.jobs:type_name -> oarlock.wire.v1.JobInfo
-	58, // 40: oarlock.wire.v1.JobInfo.job:type_name -> oarlock.fsm.v1.Job
+	59, // 40: oarlock.wire.v1.JobInfo.job:type_name -> oarlock.fsm.v1.Job
 	3,  // 41: oarlock.wire.v1.RenewRequest.header:type_name -> oarlock.wire.v1.Header
 	36, // 42: oarlock.wire.v1.RenewRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
 	1,  // 43: oarlock.wire.v1.RenewRequest.kind:type_name -> oarlock.wire.v1.RenewRequest.Kind
 	2,  // 44: oarlock.wire.v1.RenewReply.answers:type_name -> oarlock.wire.v1.RenewReply.Answer
-	39, // 45: oarlock.wire.v1.RenewReply.voters:type_name -> oarlock.wire.v1.VoterState
+	40, // 45: oarlock.wire.v1.RenewReply.voters:type_name -> oarlock.wire.v1.VoterState
 	36, // 46: oarlock.wire.v1.RenewReply.logged:type_name -> oarlock.wire.v1.SessionRef
 	37, // 47: oarlock.wire.v1.RenewReply.grants:type_name -> oarlock.wire.v1.GrantList
-	3,  // 48: oarlock.wire.v1.SilenceRequest.header:type_name -> oarlock.wire.v1.Header
-	36, // 49: oarlock.wire.v1.SilenceRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
-	39, // 50: oarlock.wire.v1.SilenceReply.voter:type_name -> oarlock.wire.v1.VoterState
-	3,  // 51: oarlock.wire.v1.FollowRequest.header:type_name -> oarlock.wire.v1.Header
-	0,  // 52: oarlock.wire.v1.FollowReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	3,  // 53: oarlock.wire.v1.ChangesRequest.header:type_name -> oarlock.wire.v1.Header
-	0,  // 54: oarlock.wire.v1.ChangesReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	15, // 55: oarlock.wire.v1.ChangesReply.page:type_name -> oarlock.wire.v1.ChangesPage
-	48, // 56: oarlock.wire.v1.Plan.sets:type_name -> oarlock.wire.v1.ReplicaSet
-	48, // 57: oarlock.wire.v1.Plan.layout:type_name -> oarlock.wire.v1.ReplicaSet
-	47, // 58: oarlock.wire.v1.Plan.restored:type_name -> oarlock.wire.v1.Restored
-	50, // 59: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
-	50, // 60: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
-	49, // 61: oarlock.wire.v1.ReplicaSet.recovery:type_name -> oarlock.wire.v1.Recovery
-	3,  // 62: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
-	46, // 63: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
-	46, // 64: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
-	3,  // 65: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
-	46, // 66: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
-	67, // [67:67] is the sub-list for method output_type
-	67, // [67:67] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	39, // 48: oarlock.wire.v1.RenewReply.logs:type_name -> oarlock.wire.v1.ReplicaLog
+	3,  // 49: oarlock.wire.v1.SilenceRequest.header:type_name -> oarlock.wire.v1.Header
+	36, // 50: oarlock.wire.v1.SilenceRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
+	40, // 51: oarlock.wire.v1.SilenceReply.voter:type_name -> oarlock.wire.v1.VoterState
+	3,  // 52: oarlock.wire.v1.FollowRequest.header:type_name -> oarlock.wire.v1.Header
+	0,  // 53: oarlock.wire.v1.FollowReply.outcome:type_name -> oarlock.wire.v1.Outcome
+	3,  // 54: oarlock.wire.v1.ChangesRequest.header:type_name -> oarlock.wire.v1.Header
+	0,  // 55: oarlock.wire.v1.ChangesReply.outcome:type_name -> oarlock.wire.v1.Outcome
+	15, // 56: oarlock.wire.v1.ChangesReply.page:type_name -> oarlock.wire.v1.ChangesPage
+	49, // 57: oarlock.wire.v1.Plan.sets:type_name -> oarlock.wire.v1.ReplicaSet
+	49, // 58: oarlock.wire.v1.Plan.layout:type_name -> oarlock.wire.v1.ReplicaSet
+	48, // 59: oarlock.wire.v1.Plan.restored:type_name -> oarlock.wire.v1.Restored
+	51, // 60: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
+	51, // 61: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
+	50, // 62: oarlock.wire.v1.ReplicaSet.recovery:type_name -> oarlock.wire.v1.Recovery
+	3,  // 63: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
+	47, // 64: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
+	47, // 65: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
+	3,  // 66: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
+	47, // 67: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
+	68, // [68:68] is the sub-list for method output_type
+	68, // [68:68] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_node_internal_wire_wire_proto_init() }
@@ -4631,7 +4726,7 @@ func file_node_internal_wire_wire_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_internal_wire_wire_proto_rawDesc), len(file_node_internal_wire_wire_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   52,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

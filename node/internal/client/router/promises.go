@@ -2,6 +2,7 @@ package router
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,8 +17,9 @@ const MaxRenewals = 4096
 
 // voterRoute is what a node knows about renewing sessions at a shard's voters.
 type voterRoute struct {
-	lastMajority atomic.Pointer[[]string] // the nodes that last made a majority's promises
-	lastVoter    atomic.Pointer[string]   // the other node that last answered as a voter
+	lastMajority atomic.Pointer[[]string]        // the nodes that last made a majority's promises
+	lastVoter    atomic.Pointer[string]          // the other node that last answered as a voter
+	lastState    atomic.Pointer[wire.VoterState] // the last that listed the members
 }
 
 // A Renewal asks the voters of one shard for promises to at most MaxRenewals sessions.
@@ -40,8 +42,21 @@ type Renewal struct {
 type voterReply struct {
 	node    string
 	voter   *wire.VoterState
+	log     *wire.ReplicaLog
 	answers []wire.RenewReply_Answer
 	grants  []*wire.GrantList // may include those of other renewals
+}
+
+// promiser returns the replica that has answered, unless its promises cannot count.
+func (r voterReply) promiser() (p owner.Promiser, counts bool) {
+	p = owner.Promiser{Voter: expiry.VoterOf(r.voter), Members: r.voter.GetMembers(), Committed: r.voter.GetCommitted()}
+	if r.log == nil { // A voter of release 0.5.0 counts only under its own membership.
+		p.PriorChange = math.MaxUint64
+		return p, r.voter != nil
+	}
+	p.Replica = r.log.GetReplica()
+	p.PriorChange = r.log.GetPriorChange()
+	return p, true
 }
 
 // RenewAtVoters sends the renewals in the background. Renewals for the same node share a message.
@@ -84,7 +99,14 @@ func (r *Router) votersToAsk(everyone bool, messages map[string][]*Renewal) (nod
 	if last := r.lastMajority.Load(); last != nil {
 		preferred = append(preferred, *last...)
 	}
-	for _, node := range append(preferred, r.Candidates()...) {
+	preferred = append(preferred, r.Candidates()...)
+	// A replica that moves away leaves the layout before it stops voting.
+	for _, replica := range r.lastState.Load().GetMembers() {
+		if node := r.Local.NodeOf(replica); node != "" {
+			preferred = append(preferred, node)
+		}
+	}
+	for _, node := range preferred {
 		if !slices.Contains(nodes, node) && (everyone || len(nodes) < majority) {
 			nodes = append(nodes, node)
 		}
@@ -105,10 +127,10 @@ func (s *Set) askVoter(node string, refs []*wire.SessionRef, renewals []*Renewal
 	for _, x := range renewals {
 		part := voterReply{node: node, answers: reply.GetAnswers()[end:][:len(x.Sessions)], grants: reply.GetGrants()}
 		end += len(x.Sessions)
-		for _, v := range reply.GetVoters() {
-			if uint64(v.GetShard()) == x.Router.Local.ID {
-				part.voter = v
-			}
+		part.voter = ofShard(reply.GetVoters(), x.Router.Local.ID)
+		part.log = ofShard(reply.GetLogs(), x.Router.Local.ID)
+		if len(part.voter.GetMembers()) > 0 {
+			x.Router.lastState.Store(part.voter)
 		}
 		if part.voter != nil && node != s.rt.ID.Node {
 			x.Router.lastVoter.Store(&node)
@@ -120,6 +142,16 @@ func (s *Set) askVoter(node string, refs []*wire.SessionRef, renewals []*Renewal
 			x.Done(&wire.RenewReply{Answers: answers, Grants: x.grantLists()})
 		}
 	}
+}
+
+// ofShard returns the part of a reply that is about a shard, or nil.
+func ofShard[Part interface{ GetShard() uint32 }](parts []Part, shard uint64) (none Part) {
+	for _, part := range parts {
+		if uint64(part.GetShard()) == shard {
+			return part
+		}
+	}
+	return none
 }
 
 // count adds a reply. It returns the answers if that reply is the last, or if a majority has kept some
@@ -169,18 +201,20 @@ func (x *Renewal) grantLists() (lists []*wire.GrantList) {
 }
 
 func (x *Renewal) answerLocked(session int) wire.RenewReply_Answer {
-	promises, refusal := make([]owner.Answer, 0, 8), wire.RenewReply_BUSY
+	promisers, refusal := make([]owner.Promiser, 0, 8), wire.RenewReply_BUSY
 	for _, r := range x.replies {
-		switch answer := r.answers[session]; {
-		case answer == wire.RenewReply_GONE:
+		switch answer := r.answers[session]; answer {
+		case wire.RenewReply_GONE:
 			return answer
-		case answer == wire.RenewReply_RECALLED:
+		case wire.RenewReply_RECALLED:
 			refusal = answer
-		case answer == wire.RenewReply_PROMISED && r.voter != nil:
-			promises = append(promises, owner.Answer{Voter: expiry.VoterOf(r.voter)})
+		case wire.RenewReply_PROMISED:
+			if p, counts := r.promiser(); counts {
+				promisers = append(promisers, p)
+			}
 		}
 	}
-	if _, majority := owner.MajorityEnd(promises); majority {
+	if owner.Kept(promisers) {
 		return wire.RenewReply_KEPT
 	}
 	return refusal

@@ -51,6 +51,7 @@ func (s *Set) HandleRenew(ctx context.Context, q *wire.RenewRequest) *wire.Renew
 			}
 			reply.Hints[indexes[len(indexes)-1]] = hint
 			reply.Voters = append(reply.Voters, part.GetVoters()...)
+			reply.Logs = append(reply.Logs, part.GetLogs()...)
 			reply.Logged = append(reply.Logged, part.GetLogged()...)
 			if q.GetReadsGrants() {
 				reply.Grants = append(reply.Grants, part.GetGrants()...)
@@ -71,16 +72,12 @@ func (s *Set) HandleRenew(ctx context.Context, q *wire.RenewRequest) *wire.Renew
 	return reply
 }
 
-// renewAsVoter makes the local replica's promises. If they count, it also returns the leader's node.
+// renewAsVoter makes the local replica's promises. For a voter, it also returns the leader's node.
 func (r *Router) renewAsVoter(refs []*wire.SessionRef, readsGrants bool) (reply *wire.RenewReply, leader string) {
-	// The lists come first. Otherwise a replica that is removed in between would promise without them.
-	lists := r.Local.GrantLists(refs)
-	answers, voter := r.Local.Promise(refs, readsGrants)
-	reply = &wire.RenewReply{Answers: answers, Grants: lists}
-	if voter == nil {
+	reply = r.Local.Promise(refs, readsGrants)
+	if len(reply.GetVoters()) == 0 {
 		return reply, ""
 	}
-	reply.Voters = []*wire.VoterState{voter}
 	return reply, r.Local.NodeOf(r.Local.Leader())
 }
 

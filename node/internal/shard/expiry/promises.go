@@ -175,7 +175,7 @@ func (p *Promises) SetMembers(voter *wire.VoterState, committed uint64) {
 	p.voter, p.committed = voter, committed
 }
 
-// voterLocked returns nil if the replica's answers must not count.
+// voterLocked returns nil if the replica must not answer under the membership that it has read.
 func (p *Promises) voterLocked(priorChange uint64) *wire.VoterState {
 	if !owner.MayAnswer(p.committed, priorChange) {
 		return nil
@@ -183,17 +183,23 @@ func (p *Promises) voterLocked(priorChange uint64) *wire.VoterState {
 	return p.voter
 }
 
-// Renew promises each session the TTL that it asks for. The promises count only if voter is not nil.
-// The caller must have read priorChange after the request arrived.
-func (p *Promises) Renew(refs []*wire.SessionRef, priorChange uint64) (answers []wire.RenewReply_Answer, voter *wire.VoterState) {
-	answers = make([]wire.RenewReply_Answer, len(refs))
+// Renew promises each session the TTL that it asks for. The reply names the replica only in the ways in
+// which its promises may count. The caller must have read log after the request arrived.
+func (p *Promises) Renew(refs []*wire.SessionRef, log *wire.ReplicaLog) *wire.RenewReply {
+	reply := &wire.RenewReply{Answers: make([]wire.RenewReply_Answer, len(refs))}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.clock.now()
 	for i, ref := range refs {
-		answers[i] = p.renewLocked(fsm.Token(ref.GetSession()), time.Duration(ref.GetTtl()), now)
+		reply.Answers[i] = p.renewLocked(fsm.Token(ref.GetSession()), time.Duration(ref.GetTtl()), now)
 	}
-	return answers, p.voterLocked(priorChange)
+	if voter := p.voterLocked(log.GetPriorChange()); voter != nil {
+		reply.Voters = []*wire.VoterState{voter}
+	}
+	if p.committed != 0 { // Before its first read, a restarted replica may have forgotten a recall.
+		reply.Logs = []*wire.ReplicaLog{log}
+	}
+	return reply
 }
 
 func (p *Promises) renewLocked(id fsm.Token, ttl, now time.Duration) wire.RenewReply_Answer {
@@ -216,7 +222,8 @@ func (p *Promises) renewLocked(id fsm.Token, ttl, now time.Duration) wire.RenewR
 	return wire.RenewReply_PROMISED
 }
 
-// Silence reports how long the promises to the sessions last. priorChange is as for Renew.
+// Silence reports how long the promises to the sessions last. The caller must have read priorChange after
+// the request arrived.
 func (p *Promises) Silence(refs []*wire.SessionRef, priorChange uint64) *wire.SilenceReply {
 	p.mu.Lock()
 	defer p.mu.Unlock()

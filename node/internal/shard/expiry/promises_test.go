@@ -35,13 +35,25 @@ func TestPromises_MembershipChange(t *testing.T) {
 func TestPromises_Renew(t *testing.T) {
 	p := NewPromises(env.NewVirtual(time.Now()))
 	p.noteLogged(2, true)
-	got, _ := p.Renew([]*wire.SessionRef{{Session: 1, Ttl: 1}, {Session: 2, Ttl: 1}, {Session: 3, Ttl: 1}, {Session: 2, Ttl: -1}}, 0)
+	got := p.Renew([]*wire.SessionRef{{Session: 1, Ttl: 1}, {Session: 2, Ttl: 1}, {Session: 3, Ttl: 1}, {Session: 2, Ttl: -1}}, nil).GetAnswers()
 	want := []wire.RenewReply_Answer{wire.RenewReply_GONE, wire.RenewReply_PROMISED, wire.RenewReply_PROMISED, wire.RenewReply_BUSY}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	p.noteLogged(2, false)
-	if got, _ := p.Renew([]*wire.SessionRef{{Session: 2, Ttl: 1}}, 0); got[0] != wire.RenewReply_RECALLED {
+	if got := p.Renew([]*wire.SessionRef{{Session: 2, Ttl: 1}}, nil).GetAnswers(); got[0] != wire.RenewReply_RECALLED {
 		t.Errorf("got %v after a recall, want a refusal", got)
+	}
+}
+
+// A replica's promises count under no membership until it has read from a quorum, even if only as a learner.
+func TestPromises_Renew_AfterStart(t *testing.T) {
+	p, log := NewPromises(env.NewVirtual(time.Now())), &wire.ReplicaLog{Replica: 1}
+	if got := p.Renew(nil, log); got.GetLogs() != nil || got.GetVoters() != nil {
+		t.Errorf("before the first read: got %v, want no replica", got)
+	}
+	p.SetMembers(nil, 5)
+	if got := p.Renew(nil, log); len(got.GetLogs()) != 1 || got.GetVoters() != nil {
+		t.Errorf("as a learner: got %v, want a log and no voter", got)
 	}
 }

@@ -32,6 +32,7 @@ type promiseRules struct {
 	unloggedTTL, shrinksEarly, shrinksLate, trustsOldRise                                 bool
 	fromReply, grantEndsLater, successorMissesGrants, forgetsGrantsInMemory               bool
 	ignoresRecall, forgetsRecall, laggardConfirms, recallDropsPromises, recallIsOvertaken bool
+	strangerCounts, witnessIgnoresLogs, refuserIsWitness                                  bool
 }
 
 func shippedPromises() promiseRules {
@@ -66,6 +67,7 @@ type promiseRound struct {
 	began, ttl time.Duration
 	inFlight   []Answer // End is the time left
 	answers    []Answer
+	promisers  []Promiser
 	heard      fsm.Token // the last event in the log when the round began
 }
 
@@ -199,20 +201,37 @@ func (m *promiseModel) renew() {
 	m.renewals[m.rng.IntN(2)] = promiseRound{began: m.now, ttl: ttl}
 }
 
-func (m *promiseModel) answer(r *promiseRound, i int) {
+// promiser returns what a replica says about itself in an answer.
+func (m *promiseModel) promiser(i int) Promiser {
 	v := m.voters[i]
-	set := m.memberships[v.read]
-	if r.ttl == 0 || set&(1<<i) == 0 || !m.mayAnswer(v.read, max(v.logged, 1)-1) {
-		return
+	set, prior := m.memberships[v.read], max(v.logged, 1)-1
+	p := Promiser{Voter: Voter{Replica: uint64(i)}, PriorChange: prior}
+	if m.witnessIgnoresLogs {
+		p.PriorChange = 0
 	}
-	a := Answer{Voter{uint64(i), v.read, bits.OnesCount(set)}, m.left(v.until, v.since, r.ttl, m.fast())}
+	if set&(1<<i) == 0 || !m.mayAnswer(v.read, prior) {
+		return p
+	}
+	p.Change, p.Voters, p.Committed = v.read, bits.OnesCount(set), v.read
+	for k := range uint64(promiseNodes) {
+		if set&(1<<k) != 0 || m.strangerCounts {
+			p.Members = append(p.Members, k)
+		}
+	}
 	if m.mixesMemberships {
-		a.Change = 0
+		p.Change = 0
 	}
 	if m.minority {
-		a.Voters--
+		p.Voters--
 	}
-	r.inFlight = append(r.inFlight, a)
+	return p
+}
+
+func (m *promiseModel) answer(r *promiseRound, i int) {
+	v, voter := m.voters[i], m.promiser(i).Voter
+	if r.ttl != 0 && voter.Voters > 0 {
+		r.inFlight = append(r.inFlight, Answer{voter, m.left(v.until, v.since, r.ttl, m.fast())})
+	}
 }
 
 func (m *promiseModel) receive(r *promiseRound) {
@@ -225,22 +244,29 @@ func (m *promiseModel) receive(r *promiseRound) {
 func (m *promiseModel) deliverRenewal() {
 	r, i := &m.renewals[m.rng.IntN(2)], m.rng.IntN(promiseNodes)
 	refuses := m.keepers[m.voters[i].applied] != byVoters && !m.ignoresRecall
-	if refuses || m.unreached&(1<<i) != 0 {
+	if r.ttl == 0 || m.unreached&(1<<i) != 0 {
 		return
 	}
-	m.voters[i].until = m.promise(m.voters[i].until, m.fast(), r.ttl)
-	m.answer(r, i)
+	p := m.promiser(i)
+	switch {
+	case !refuses:
+		m.voters[i].until = m.promise(m.voters[i].until, m.fast(), r.ttl)
+		r.promisers = append(r.promisers, p)
+	case m.refuserIsWitness:
+		p.Replica = promiseNodes
+		p.Voters += 2 * min(p.Voters, 1) // This offsets its own vote.
+		r.promisers = append(r.promisers, p)
+	}
 }
 
 func (m *promiseModel) countPromises() {
 	r := &m.renewals[m.rng.IntN(2)]
-	m.receive(r)
-	if _, ok := MajorityEnd(r.answers); ok {
+	if Kept(r.promisers) {
 		if m.fromReply {
 			r.began = m.now
 		}
 		m.trust = m.extend(m.trust, m.now, LeaseUntil(r.began, r.ttl))
-		r.answers = nil
+		r.promisers = nil
 	}
 }
 
@@ -333,15 +359,16 @@ func (m *promiseModel) unsafe() bool {
 
 // walkPromises reports whether the session expired in one walk, and whether that was unsafe.
 func walkPromises(rules promiseRules, seed uint64) (expired, trusted bool) {
-	const ttl = 2 * promiseTick
+	ttl := 2 * promiseTick
+	if seed%7 < 2 {
+		ttl = 5 * promiseTick
+	}
 	m := &promiseModel{
 		promiseRules: rules, rng: rand.New(rand.NewPCG(5, seed)), memberships: []uint{1<<(1+seed%4) - 1},
 		trust: int64(ttl), granted: Stretch(ttl), logged: ttl, holder: OpenedFor(1, ttl, 0), keepers: make([]promiseKeeper, 2),
 	}
 	if seed%7 == 0 {
-		const long = 5 * promiseTick
 		m.format4, m.keepers = true, []promiseKeeper{byOwner, byOwner}
-		m.trust, m.granted, m.logged, m.holder = int64(long), Stretch(long), long, OpenedFor(1, long, 0)
 	}
 	m.changes = 1 + m.rng.Uint64N(4)
 	if m.rng.IntN(2) == 0 {
@@ -406,6 +433,9 @@ func TestModel_PromiseMutants(t *testing.T) {
 		"ChangeIsNoContact":     func(r *promiseRules) { r.changeIsNoContact = true },
 		"MixesMemberships":      func(r *promiseRules) { r.mixesMemberships = true },
 		"HalfIsEnough":          func(r *promiseRules) { r.minority = true },
+		"StrangerCounts":        func(r *promiseRules) { r.strangerCounts = true },
+		"WitnessIgnoresLogs":    func(r *promiseRules) { r.witnessIgnoresLogs = true },
+		"RefuserIsWitness":      func(r *promiseRules) { r.refuserIsWitness = true },
 		"UnloggedTTL":           func(r *promiseRules) { r.unloggedTTL = true },
 		"ShrinksEarly":          func(r *promiseRules) { r.shrinksEarly = true },
 		"ShrinksLate":           func(r *promiseRules) { r.shrinksLate = true },

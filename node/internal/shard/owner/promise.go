@@ -52,6 +52,41 @@ type Voter struct {
 	Voters  int    // number of voters in that membership
 }
 
+// A Promiser is a replica that has made a promise to a session. It has read some membership from a quorum
+// since its start, so it has not forgotten a recall that it had applied before.
+type Promiser struct {
+	Voter                // only Replica is set unless the replica may answer as a voter
+	Members     []uint64 // the voters of that membership
+	Committed   uint64   // as for MayAnswer
+	PriorChange uint64   // likewise
+}
+
+// countsUnder reports whether p's promise counts under the membership that witness has read. The replicas
+// learn of a change at different times, so p need not have read the same membership.
+func (p Promiser) countsUnder(witness Promiser) bool {
+	if p.Voters > 0 && p.Change == witness.Change {
+		return true
+	}
+	return slices.Contains(witness.Members, p.Replica) && MayAnswer(witness.Committed, p.PriorChange)
+}
+
+// Kept reports whether the holder may trust a renewal: a majority of one membership has promised. The
+// witness of that membership must have promised too, because the others may have missed an earlier recall.
+func Kept(promisers []Promiser) bool {
+	for _, witness := range promisers {
+		counted := make([]uint64, 0, 8)
+		for _, p := range promisers {
+			if p.countsUnder(witness) && !slices.Contains(counted, p.Replica) {
+				counted = append(counted, p.Replica)
+			}
+		}
+		if witness.Voters > 0 && 2*len(counted) > witness.Voters {
+			return true
+		}
+	}
+	return false
+}
+
 // An Answer says when the promises of a voter end.
 type Answer struct {
 	Voter
