@@ -27,8 +27,8 @@ func promiseMutants() []mutant {
 	}, {
 		name: "half-of-the-promises-suffice", pkg: owner,
 		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
-		from: "2*len(counted) > witness.Voters",
-		to:   "2*len(counted) >= witness.Voters",
+		from: "2*len(counted) > reader.Voters",
+		to:   "2*len(counted) >= reader.Voters",
 	}, {
 		name: "promise-counts-twice", pkg: owner,
 		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
@@ -37,12 +37,12 @@ func promiseMutants() []mutant {
 	}, {
 		name: "promise-of-nonmember-counts", pkg: owner,
 		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
-		from: "slices.Contains(witness.Members, p.Replica) && ",
+		from: "slices.Contains(reader.Members, p.Replica) && ",
 		to:   "",
 	}, {
-		name: "stale-witness-counts-promises", pkg: owner,
+		name: "stale-reader-counts-promises", pkg: owner,
 		testPkg: router, run: "TestRenewal_Count_OtherMembership", check: "TwoChangesAhead",
-		from: " && MayAnswer(witness.Committed, p.PriorChange)",
+		from: " && MayAnswer(reader.Committed, p.PriorChange)",
 		to:   "",
 	}, {
 		name: "promise-counts-before-first-read", pkg: expiry,
@@ -59,6 +59,11 @@ func promiseMutants() []mutant {
 		testPkg: scenarios, run: "TestVoters_OutsideLayout", check: "kept by promises",
 		from: "x.Router.lastState.Store(part.voter)",
 		to:   "",
+	}, {
+		name: "changes-outrun-all-readers", pkg: "node/internal/cluster/reconcile",
+		testPkg: scenarios, run: "TestVoters_SuccessiveChanges", check: "kept by promises",
+		from: "rep.ReadMembers(ctx, ",
+		to:   "host.Members(ctx, local.ID, ",
 	}, {
 		name: "voter-start-is-no-contact", pkg: expiry,
 		testPkg: scenarios, run: "TestVoters_Restart", check: "still trusts",

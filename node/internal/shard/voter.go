@@ -10,6 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/shard/expiry"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -104,19 +105,29 @@ func (rep *Replica) noteLeader(now time.Duration) {
 	})
 	claimed := m != nil && m.LastClaim().Term == view.Term
 	rep.outages.SawLeader(now, failover, claimed)
-	if rep.promises.NeedsMembers(rep.raft.LastChange(rep.local.ID, rep.ID)) && rep.readingMembers.CompareAndSwap(false, true) {
-		rep.rt.Tasks.Go(rep.readMembers) // Stops within an attempt's timeout.
+	if rep.needsMembers() && rep.readingMembers.CompareAndSwap(false, true) {
+		rep.rt.Tasks.Go(rep.refreshMembers) // Stops within an attempt's timeout.
 	}
 }
 
-func (rep *Replica) readMembers() {
+func (rep *Replica) needsMembers() bool {
+	return rep.promises.NeedsMembers(rep.raft.LastChange(rep.local.ID, rep.ID))
+}
+
+func (rep *Replica) refreshMembers() {
 	// The next read may begin before this one times out, because a new leader drops reads silently.
 	admitNext := syncx.ReleaseBy(rep.rt.Allow(rep.pollInterval()), func() { rep.readingMembers.Store(false) })
 	defer admitNext()
+	_, _ = rep.ReadMembers(rep.rt.Ctx, rep.rt.AttemptTimeout()) // The next poll tries again.
+}
+
+// ReadMembers reads the membership from a quorum. The replica then answers renewals under it. An owner
+// reads before each change, so some voter can answer even if the changes follow each other closely.
+func (rep *Replica) ReadMembers(ctx context.Context, timeout time.Duration) (owner.Members, error) {
 	committed := rep.committed()
-	m, err := rep.raft.Members(rep.rt.Ctx, rep.local.ID, rep.rt.AttemptTimeout())
-	if err != nil {
-		return
+	m, err := rep.raft.Members(ctx, rep.local.ID, timeout)
+	if err != nil || !rep.needsMembers() {
+		return m, err
 	}
 	var voter *wire.VoterState
 	if m.Voters[rep.ID] != "" {
@@ -126,4 +137,5 @@ func (rep *Replica) readMembers() {
 		}
 	}
 	rep.promises.SetMembers(voter, committed)
+	return m, nil
 }

@@ -19,7 +19,7 @@ const MaxRenewals = 4096
 type voterRoute struct {
 	lastMajority atomic.Pointer[[]string]        // the nodes that last made a majority's promises
 	lastVoter    atomic.Pointer[string]          // the other node that last answered as a voter
-	lastState    atomic.Pointer[wire.VoterState] // the last that listed the members
+	lastState    atomic.Pointer[wire.VoterState] // the last answer of a voter that listed the members
 }
 
 // A Renewal asks the voters of one shard for promises to at most MaxRenewals sessions.
@@ -177,7 +177,7 @@ func (x *Renewal) count(reply voterReply) []wire.RenewReply_Answer {
 	if kept {
 		var nodes []string
 		for _, r := range x.replies {
-			if r.voter != nil {
+			if _, counts := r.promiser(); counts {
 				nodes = append(nodes, r.node)
 			}
 		}

@@ -22,7 +22,7 @@ func TestRenewal_Count(t *testing.T) {
 // A promise counts under the membership that another voter has read, if the replica's log allows that.
 func TestRenewal_Count_OtherMembership(t *testing.T) {
 	promised := []wire.RenewReply_Answer{wire.RenewReply_PROMISED}
-	witness := &wire.VoterState{Replica: 1, Change: 20, Voters: 3, Members: []uint64{1, 2, 3}, Committed: 25}
+	reader := &wire.VoterState{Replica: 1, Change: 20, Voters: 3, Members: []uint64{1, 2, 3}, Committed: 25}
 	earlier := &wire.VoterState{Replica: 2, Change: 10, Voters: 4}
 	for name, c := range map[string]struct {
 		reply    voterReply
@@ -32,14 +32,14 @@ func TestRenewal_Count_OtherMembership(t *testing.T) {
 		"PromotedLearner":   {voterReply{log: &wire.ReplicaLog{Replica: 2, PriorChange: 25}}, true},
 		"TwoChangesAhead":   {voterReply{log: &wire.ReplicaLog{Replica: 2, PriorChange: 26}}, false},
 		"NoMember":          {voterReply{log: &wire.ReplicaLog{Replica: 4}}, false},
-		"WitnessAgain":      {voterReply{log: &wire.ReplicaLog{Replica: 1}}, false},
+		"ReaderAgain":       {voterReply{log: &wire.ReplicaLog{Replica: 1}}, false},
 		"OlderRelease":      {voterReply{voter: earlier}, false},
 		"JustStarted":       {voterReply{}, false},
 	} {
 		x := &Renewal{Router: &Router{}, Sessions: make([]*wire.SessionRef, 1), pending: 2}
 		c.reply.answers = promised
 		x.count(c.reply)
-		got := x.count(voterReply{voter: witness, answers: promised})
+		got := x.count(voterReply{voter: reader, log: &wire.ReplicaLog{Replica: 1}, answers: promised})
 		if kept := slices.Contains(got, wire.RenewReply_KEPT); kept != c.wantKept {
 			t.Errorf("%s: got %v, want kept to be %v", name, got, c.wantKept)
 		}

@@ -100,7 +100,7 @@ func (c *Members) Answer(_ context.Context, _ *wire.OwnerRequest, reply *wire.Ow
 func (c *Members) step(ctx context.Context) (done bool, err error) {
 	rep := c.o.Replica()
 	local, host := c.o.Local(), c.raft
-	m, err := host.Members(ctx, local.ID, c.rt.Timing().Election)
+	m, err := rep.ReadMembers(ctx, c.rt.Timing().Election)
 	if err != nil {
 		return false, err
 	}

@@ -40,6 +40,12 @@ func (m *replicaMove) promote(t *testing.T) {
 	m.Await("the promotion", func() bool { return harness.Inspect(added).IsVoter(1, added.ID()) })
 }
 
+// awaitRemoval waits until the added replica knows that the move is complete.
+func (m *replicaMove) awaitRemoval() {
+	leaving := m.Node(m.leaving).ID()
+	m.Await("the removal", func() bool { return !harness.Inspect(m.Node(m.added)).IsVoter(1, leaving) })
+}
+
 // wantKeptWithout checks that the lock lasts while one voter is silent and no entry can commit.
 func (m *replicaMove) wantKeptWithout(t *testing.T, silent int) {
 	t.Helper()
@@ -60,8 +66,7 @@ func TestVoters_SplitMemberships(t *testing.T) {
 	runMove(t, func(t *testing.T, m *replicaMove) {
 		m.Drop(m.owner, m.staying)
 		m.promote(t)
-		leaving := m.Node(m.leaving).ID()
-		m.Await("the removal", func() bool { return !harness.Inspect(m.Node(m.added)).IsVoter(1, leaving) })
+		m.awaitRemoval()
 		time.Sleep(sec)
 		m.wantKeptWithout(t, m.owner)
 	})
@@ -72,12 +77,23 @@ func TestVoters_OutsideLayout(t *testing.T) {
 	runMove(t, func(t *testing.T, m *replicaMove) {
 		m.Drop(m.holder, m.leaving) // The holder must not remember that voter from its last majority.
 		time.Sleep(3 * sec)
-		defer impose(m.Cluster, syncs(100*ms))() // The removal must not follow the promotion at once.
+		for i := range m.holder {
+			m.Disk(i).Slow(100 * ms) // The removal takes three commits, so it cannot follow the promotion at once.
+		}
 		m.promote(t)
 		m.Heal()
 		m.wantKeptWithout(t, m.staying)
 		if !harness.Inspect(m.Node(m.added)).IsVoter(1, m.Node(m.leaving).ID()) {
 			t.Error("the replica was removed before the test could use it")
 		}
+	})
+}
+
+// Promises count from the moment of a removal, although it has followed the promotion within one poll.
+func TestVoters_SuccessiveChanges(t *testing.T) {
+	runMove(t, func(t *testing.T, m *replicaMove) {
+		m.promote(t)
+		m.awaitRemoval()
+		m.wantKeptWithout(t, m.leaving)
 	})
 }

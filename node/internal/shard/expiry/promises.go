@@ -183,8 +183,9 @@ func (p *Promises) voterLocked(priorChange uint64) *wire.VoterState {
 	return p.voter
 }
 
-// Renew promises each session the TTL that it asks for. The reply names the replica only in the ways in
-// which its promises may count. The caller must have read log after the request arrived.
+// Renew promises each session the TTL that it asks for. The reply has a voter if the promises count under
+// the replica's own membership, and log if they may count under another voter's. The caller must have read
+// log after the request arrived.
 func (p *Promises) Renew(refs []*wire.SessionRef, log *wire.ReplicaLog) *wire.RenewReply {
 	reply := &wire.RenewReply{Answers: make([]wire.RenewReply_Answer, len(refs))}
 	p.mu.Lock()

@@ -1,6 +1,7 @@
 package owner
 
 import (
+	"math"
 	"math/bits"
 	"math/rand/v2"
 	"testing"
@@ -32,7 +33,7 @@ type promiseRules struct {
 	unloggedTTL, shrinksEarly, shrinksLate, trustsOldRise                                 bool
 	fromReply, grantEndsLater, successorMissesGrants, forgetsGrantsInMemory               bool
 	ignoresRecall, forgetsRecall, laggardConfirms, recallDropsPromises, recallIsOvertaken bool
-	strangerCounts, witnessIgnoresLogs, refuserIsWitness                                  bool
+	strangerCounts, readerIgnoresLogs, refuserIsReader                                    bool
 }
 
 func shippedPromises() promiseRules {
@@ -90,6 +91,7 @@ type promiseModel struct {
 	expired                     bool
 	format4                     bool
 	unreached, unasked, lagging uint // the nodes that get no renewal, no question and no new membership
+	older                       uint // the nodes of release 0.5.0
 }
 
 // fast returns the time on the clocks of the voters and the owner.
@@ -165,6 +167,7 @@ func (m *promiseModel) recall() {
 			m.granted = SessionDeadline(Recalled(s, q.began, end, m.fast()))
 		}
 		m.keepers = append(m.keepers, byOwner)
+		m.changes = m.committed + 2 // Most walks have used up their changes before a recall ends.
 	}
 }
 
@@ -206,7 +209,7 @@ func (m *promiseModel) promiser(i int) Promiser {
 	v := m.voters[i]
 	set, prior := m.memberships[v.read], max(v.logged, 1)-1
 	p := Promiser{Voter: Voter{Replica: uint64(i)}, PriorChange: prior}
-	if m.witnessIgnoresLogs {
+	if m.readerIgnoresLogs {
 		p.PriorChange = 0
 	}
 	if set&(1<<i) == 0 || !m.mayAnswer(v.read, prior) {
@@ -248,13 +251,17 @@ func (m *promiseModel) deliverRenewal() {
 		return
 	}
 	p := m.promiser(i)
+	if m.older&(1<<i) != 0 {
+		p.Members, p.PriorChange = nil, math.MaxUint64
+	}
 	switch {
 	case !refuses:
 		m.voters[i].until = m.promise(m.voters[i].until, m.fast(), r.ttl)
 		r.promisers = append(r.promisers, p)
-	case m.refuserIsWitness:
-		p.Replica = promiseNodes
-		p.Voters += 2 * min(p.Voters, 1) // This offsets its own vote.
+	case m.refuserIsReader:
+		// The refuser has a vote only under its own list, where two more voters offset it.
+		p.Replica, p.Change = promiseNodes, math.MaxUint64
+		p.Voters += 2 * min(p.Voters, 1)
 		r.promisers = append(r.promisers, p)
 	}
 }
@@ -370,10 +377,20 @@ func walkPromises(rules promiseRules, seed uint64) (expired, trusted bool) {
 	if seed%7 == 0 {
 		m.format4, m.keepers = true, []promiseKeeper{byOwner, byOwner}
 	}
+	if seed%13 == 0 {
+		m.older = m.rng.UintN(1 << promiseNodes)
+	}
 	m.changes = 1 + m.rng.Uint64N(4)
 	if m.rng.IntN(2) == 0 {
 		m.unreached, m.lagging = m.rng.UintN(1<<promiseNodes), m.rng.UintN(8)
 		m.unasked = ^m.unreached
+	}
+	// Random sets rarely leave a single reader.
+	switch seed % 16 {
+	case 12: // One voter has read all changes, and every new voter lags.
+		m.unreached, m.unasked, m.lagging = 0, 0, 0b11110
+	case 6: // Of three voters, the holder reaches one that lags and one that does not.
+		m.unreached, m.unasked, m.lagging = 0b11100, 0b00011, 0b00001
 	}
 	var steps []func()
 	add := func(weights []int, kinds ...func()) {
@@ -434,8 +451,8 @@ func TestModel_PromiseMutants(t *testing.T) {
 		"MixesMemberships":      func(r *promiseRules) { r.mixesMemberships = true },
 		"HalfIsEnough":          func(r *promiseRules) { r.minority = true },
 		"StrangerCounts":        func(r *promiseRules) { r.strangerCounts = true },
-		"WitnessIgnoresLogs":    func(r *promiseRules) { r.witnessIgnoresLogs = true },
-		"RefuserIsWitness":      func(r *promiseRules) { r.refuserIsWitness = true },
+		"ReaderIgnoresLogs":     func(r *promiseRules) { r.readerIgnoresLogs = true },
+		"RefuserIsReader":       func(r *promiseRules) { r.refuserIsReader = true },
 		"UnloggedTTL":           func(r *promiseRules) { r.unloggedTTL = true },
 		"ShrinksEarly":          func(r *promiseRules) { r.shrinksEarly = true },
 		"ShrinksLate":           func(r *promiseRules) { r.shrinksLate = true },

@@ -61,26 +61,26 @@ type Promiser struct {
 	PriorChange uint64   // likewise
 }
 
-// countsUnder reports whether p's promise counts under the membership that witness has read. The replicas
+// countsUnder reports whether p's promise counts under the membership that reader has read. The replicas
 // learn of a change at different times, so p need not have read the same membership.
-func (p Promiser) countsUnder(witness Promiser) bool {
-	if p.Voters > 0 && p.Change == witness.Change {
+func (p Promiser) countsUnder(reader Promiser) bool {
+	if p.Voters > 0 && p.Change == reader.Change {
 		return true
 	}
-	return slices.Contains(witness.Members, p.Replica) && MayAnswer(witness.Committed, p.PriorChange)
+	return slices.Contains(reader.Members, p.Replica) && MayAnswer(reader.Committed, p.PriorChange)
 }
 
 // Kept reports whether the holder may trust a renewal: a majority of one membership has promised. The
-// witness of that membership must have promised too, because the others may have missed an earlier recall.
+// reader of that membership must have promised too, because the others may have missed an earlier recall.
 func Kept(promisers []Promiser) bool {
-	for _, witness := range promisers {
+	for _, reader := range promisers {
 		counted := make([]uint64, 0, 8)
 		for _, p := range promisers {
-			if p.countsUnder(witness) && !slices.Contains(counted, p.Replica) {
+			if p.countsUnder(reader) && !slices.Contains(counted, p.Replica) {
 				counted = append(counted, p.Replica)
 			}
 		}
-		if witness.Voters > 0 && 2*len(counted) > witness.Voters {
+		if reader.Voters > 0 && 2*len(counted) > reader.Voters {
 			return true
 		}
 	}
