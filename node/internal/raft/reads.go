@@ -35,34 +35,49 @@ func (h *Host) ReadShared(ctx context.Context, shard uint64, timeout time.Durati
 
 // do waits up to patience for a slot, which it keeps for up to hold. It calls read, unless a read that
 // began after the call of do has succeeded. An earlier read may have missed a commit.
+//
+// An unanswered read is repeated at growing intervals, and the first result counts. In a large group, a
+// burst can overflow the leader's queue, and dragonboat then loses the reads of followers.
 func (r *sharedReads) do(ctx context.Context, patience, hold time.Duration, read func() error) error {
 	earlier := r.begun.Load()
-	select {
-	case r.slots <- struct{}{}:
-	case <-time.After(patience):
-		return ErrOutcomeUnknown
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	if r.succeeded.Load() > earlier {
-		<-r.slots
-		return nil
-	}
 	done := make(chan error, 1)
-	go func() { // stops when the read ends, at the latest with the replica
-		release := syncx.ReleaseBy(hold, func() { <-r.slots })
-		number := r.begun.Add(1)
-		err := read()
-		if err == nil {
-			r.succeeded.Store(number)
+	slots, giveUp, interval := r.slots, time.After(patience), hold
+	var repeat <-chan time.Time
+	for {
+		select {
+		case slots <- struct{}{}:
+			if r.succeeded.Load() > earlier {
+				<-r.slots
+				return nil
+			}
+			go r.run(hold, read, done) // Stops when the read ends, at the latest with the replica.
+			slots = nil
+			giveUp = nil // The read has its own timeout.
+			repeat = time.After(interval)
+			interval *= 2
+		case <-repeat:
+			slots = r.slots
+		case err := <-done:
+			return err
+		case <-giveUp:
+			return ErrOutcomeUnknown
+		case <-ctx.Done():
+			return ctx.Err()
 		}
-		release()
-		done <- err
-	}()
+	}
+}
+
+// run calls read in the caller's slot, and frees that slot after hold at the latest.
+func (r *sharedReads) run(hold time.Duration, read func() error, done chan<- error) {
+	release := syncx.ReleaseBy(hold, func() { <-r.slots })
+	number := r.begun.Add(1)
+	err := read()
+	if err == nil {
+		r.succeeded.Store(number)
+	}
+	release()
 	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
+	case done <- err:
+	default: // Another read of the caller has ended first.
 	}
 }

@@ -70,3 +70,34 @@ func TestSharedReads_LostRead(t *testing.T) {
 		}
 	})
 }
+
+// A caller repeats an unanswered read at growing intervals, and takes the first result.
+func TestSharedReads_Repeats(t *testing.T) {
+	const timeout = 10 * time.Second
+	for name, c := range map[string]struct {
+		lost, wantReads uint64
+		delay, wantTook time.Duration
+		want            error
+	}{
+		"Prompt":  {wantReads: 1},
+		"Slow":    {delay: 2 * time.Second, wantReads: 2, wantTook: 2 * time.Second},
+		"TwoLost": {lost: 2, wantReads: 3, wantTook: 3 * time.Second},
+		"AllLost": {lost: 100, wantReads: 4, wantTook: timeout, want: ErrOutcomeUnknown},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			defer time.Sleep(timeout) // The remaining reads end.
+			r, began := sharedReads{slots: make(chan struct{}, 1)}, time.Now()
+			err := r.do(t.Context(), time.Second, time.Second, func() error {
+				if r.begun.Load() <= c.lost {
+					time.Sleep(timeout)
+					return ErrOutcomeUnknown
+				}
+				time.Sleep(c.delay)
+				return nil
+			})
+			if took, reads := time.Since(began), r.begun.Load(); !errors.Is(err, c.want) || took != c.wantTook || reads != c.wantReads {
+				t.Errorf("%s: got %v after %v and %d reads, want %v after %v and %d", name, err, took, reads, c.want, c.wantTook, c.wantReads)
+			}
+		})
+	}
+}
