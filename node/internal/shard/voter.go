@@ -133,7 +133,7 @@ func (rep *Replica) ReadMembers(ctx context.Context, timeout time.Duration) (own
 	if m.Voters[rep.ID] != "" {
 		voter = &wire.VoterState{
 			Shard: uint32(rep.local.ID), Replica: rep.ID, Change: m.Change, Voters: uint32(len(m.Voters)),
-			Members: slices.Sorted(maps.Keys(m.Voters)), Committed: committed,
+			Members: slices.Sorted(maps.Keys(m.Voters)),
 		}
 	}
 	rep.promises.SetMembers(voter, committed)

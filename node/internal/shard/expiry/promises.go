@@ -29,7 +29,7 @@ type Promises struct {
 	applied   fsm.Token                // a session up to this token has ended unless it is in sessions
 	unapplied int                      // number of sessions after applied
 	voter     *wire.VoterState
-	committed uint64         // the commit index before voter was read
+	committed uint64         // voter includes all membership changes up to this index
 	since     time.Duration  // see owner.MembersSince
 	first     owner.Sighting // of a commit index, since the replica started
 }
@@ -162,8 +162,12 @@ func (p *Promises) NeedsMembers(lastChange uint64) bool {
 }
 
 // SetMembers records the replica's state in a membership that it read from a quorum, after it had
-// seen the index committed. The state is nil for a learner.
+// seen the index committed. The state is nil for a learner. SetMembers fills in its Committed.
 func (p *Promises) SetMembers(voter *wire.VoterState, committed uint64) {
+	if voter != nil {
+		committed = max(committed, voter.GetChange()) // The read may include a later change.
+		voter.Committed = committed
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if committed <= p.committed { // A concurrent read has finished first.

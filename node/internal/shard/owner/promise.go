@@ -39,7 +39,7 @@ func PromiseLeft(until, since, logged, now time.Duration) time.Duration {
 // the report. An end in the past is never too early, whatever the delay and the drift.
 func PromiseEnd(received, left time.Duration) time.Duration { return received + left - left/100 }
 
-// MayAnswer reports whether a replica may answer under the membership that it read after the index
+// MayAnswer reports whether a replica may answer under a membership with all changes up to the index
 // committed. Its log has at most one membership change after priorChange. If a majority answers, the
 // membership was therefore at most one step behind when the request was sent, and majorities that are
 // one step apart overlap.
