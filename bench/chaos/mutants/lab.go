@@ -80,7 +80,7 @@ func (l lab) build(ctx context.Context, m mutant, files sources) (string, error)
 	if err := writeOverlay(overlay, files); err != nil {
 		return "", err
 	}
-	_, err = goCommand(ctx, l.root, "test", "-c", "-vet=off", "-ldflags=-w", "-overlay", overlay, "-o", binary, "./"+cmp.Or(m.testPkg, "bench/chaos"))
+	_, err = goCommand(ctx, l.root, "test", "-c", "-tags=integration", "-vet=off", "-ldflags=-w", "-overlay", overlay, "-o", binary, "./"+cmp.Or(m.testPkg, "bench/chaos"))
 	return binary, err
 }
 
