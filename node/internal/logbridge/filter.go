@@ -12,7 +12,7 @@ type filtered struct {
 }
 
 func (f *filtered) Log(level hclog.Level, msg string, args ...any) {
-	f.filter.write(line{f.Logger, level, msg, args})
+	f.filter.write(line{f.Logger, level, msg, args, sourceFor(f.Logger, level)})
 }
 
 func (f *filtered) Trace(msg string, args ...any) { f.Log(hclog.Trace, msg, args...) }
@@ -39,11 +39,26 @@ type line struct {
 	level hclog.Level
 	msg   string
 	args  []any
+	pc    uintptr // the line's source, or 0
 }
 
-// emit writes the line. It calls the method of the level instead of Log, because a program's logger
-// may embed an hclog.Logger and override only those methods.
+// emit writes the line. The loggers of this package get its source too, which is no longer on the
+// stack if the line was queued.
 func (l line) emit() {
+	switch to := l.to.(type) {
+	case *filtered:
+		l.to = to.Logger
+		to.filter.write(l)
+	case *slogLogger:
+		to.write(l)
+	default:
+		l.emitByLevel()
+	}
+}
+
+// emitByLevel calls the method of the level instead of Log, because a program's logger may embed an
+// hclog.Logger and override only those methods.
+func (l line) emitByLevel() {
 	switch l.level {
 	case hclog.Trace:
 		l.to.Trace(l.msg, l.args...)

@@ -1,12 +1,12 @@
 package logbridge
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"log"
 	"log/slog"
-	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -98,23 +98,21 @@ func (l *slogLogger) enabled(level hclog.Level) bool {
 	return level >= hclog.Level(l.limit.Load()) && l.handler.Enabled(context.Background(), slogLevel(level))
 }
 
-// log must be called directly by an exported method, because it takes the source line from two
-// frames up.
 func (l *slogLogger) log(level hclog.Level, msg string, args []any) {
-	if level == hclog.NoLevel {
-		level = hclog.Info
-	}
+	l.write(line{l, level, msg, args, sourceFor(l, level)})
+}
+
+func (l *slogLogger) write(entry line) {
+	level := cmp.Or(entry.level, hclog.Info) // hclog.NoLevel is zero.
 	if level >= hclog.Off || !l.enabled(level) {
 		return
 	}
-	var pc [1]uintptr
-	runtime.Callers(3, pc[:])
-	r := slog.NewRecord(time.Now(), slogLevel(level), msg, pc[0])
+	r := slog.NewRecord(time.Now(), slogLevel(level), entry.msg, entry.pc)
 	if l.name != "" {
 		r.AddAttrs(slog.String("logger", l.name))
 	}
 	r.Add(formatArgs(l.args)...)
-	r.Add(formatArgs(args)...)
+	r.Add(formatArgs(entry.args)...)
 	_ = l.handler.Handle(context.Background(), r) // a failure to log cannot be reported
 }
 

@@ -40,8 +40,8 @@ func TestSlog(t *testing.T) {
 		"level=WARN source=slog_test.go msg=w logger=a.b k=1 x=y",
 		`level=ERROR source=slog_test.go msg=e logger=c f="1 of 2"`,
 		"level=INFO source=slog_test.go msg=n",
-		"level=ERROR source=log.go msg=std",
-		`level=INFO source=log.go msg="[plain] std"`,
+		"level=ERROR source=slog_test.go msg=std",
+		`level=INFO source=slog_test.go msg="[plain] std"`,
 	}
 	if diff := cmp.Diff(want, lines(b)); diff != "" {
 		t.Error(diff)
