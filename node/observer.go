@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"net/http"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
@@ -28,12 +29,25 @@ type Observer struct {
 	// Ping runs when the peer with the given UUID has answered a gossip probe. A node probes about
 	// two peers a second.
 	Ping func(peer string, rtt time.Duration)
+
+	// Send runs when a request sets out for the holder of its key. The request is a call of package
+	// node/call, which Call reports too, or an HTTP request that cannot run on this node at once. The
+	// fields that Send sets in the empty header travel with the request, and replace the HTTP
+	// client's. A call drops them if they exceed 16 KiB. The returned function may be nil.
+	Send func(ctx context.Context, c Call, header http.Header) (end func(Delivery))
+	// Receive runs before the handler of a call, and before the middleware of an HTTP request that
+	// arrives over a shared connection; see [Node.ConfigureServer]. For HTTP, only c.Op is set. The
+	// header has the fields of Send, and must not be changed. Receive returns the handler's context,
+	// which must be derived from ctx. The returned function may be nil, and gets the handler's error.
+	Receive func(ctx context.Context, c Call, header http.Header) (_ context.Context, end func(error))
+	// Task runs just before the function of a task is called, and after that run has ended.
+	Task func(TaskChange)
 }
 
-// A Call describes a call for [Observer.Call].
+// A Call describes a call for an [Observer].
 type Call struct {
 	// Op is the kind of call, such as "get", "put", "lock" or "release". There are few kinds, so Op
-	// is suitable as a label.
+	// is suitable as a label. Send and Receive report an HTTP request as "forward".
 	Op string
 	// Shard is the shard's number, or 0 if the node does not know the number of shards yet.
 	Shard int
@@ -44,6 +58,35 @@ type Call struct {
 	Waits bool
 	// Method is the name of the method if Op is "call", which stands for a call of package node/call.
 	Method string
+	// Background reports whether the library makes the call on its own, for example to place tasks or
+	// to follow a schedule. The calls of your callbacks are never background calls.
+	Background bool
+}
+
+// A Delivery is the result of a request that [Observer.Send] has reported.
+type Delivery struct {
+	// Outcome is OutcomeOK for any HTTP response of the holder, whatever its status.
+	Outcome Outcome
+	Err     error
+	// Holder is the name of the node that got an HTTP request, or empty if no holder was reached.
+	Holder string
+	// Wait is the time for which an HTTP request looked for that node.
+	Wait time.Duration
+}
+
+// A TaskChange reports that a run of package node/task has started or stopped on this node.
+type TaskChange struct {
+	Set, Key string
+	Token    Token
+	Started  bool
+	// Cause is "assigned", "request" or "retry" for a start. For a stop it is "changed", "deleted",
+	// "paused", "restarted", "idle", "failed", "handover", "lost" or "stopped". Later versions may add
+	// causes.
+	Cause string
+	// Took is how long a start waited for its token and its turn, or a stop for the run to end.
+	Took time.Duration
+	// Err is the first error of a run that has stopped, other than that of its context.
+	Err error
 }
 
 // An Outcome classifies the result of a call. Later versions may add outcomes.
@@ -127,16 +170,46 @@ func (n *Node) AddObserver(o Observer) (remove func()) {
 				return nil
 			}
 			late := ctx.Err() != nil
-			return func(err error) {
-				if e, ok := errors.AsType[base.HandlerError](err); ok {
-					end(OutcomeHandlerError, e.Err)
-				} else {
-					end(outcomeOf(ctx, err, late, c.Waits), err)
-				}
+			return func(err error) { end(resultOf(ctx, err, late, c.Waits)) }
+		}
+	}
+	o.adaptTracing(inner)
+	return n.rt.Observers.Add(inner)
+}
+
+// adaptTracing sets the fields Send, Receive and Task of inner.
+func (o Observer) adaptTracing(inner *base.Observer) {
+	if o.Send != nil {
+		inner.Send = func(ctx context.Context, c base.Call, header http.Header) func(base.Delivery) {
+			end := o.Send(ctx, Call(c), header)
+			if end == nil {
+				return nil
+			}
+			late := ctx.Err() != nil
+			return func(d base.Delivery) {
+				outcome, err := resultOf(ctx, d.Err, late || d.Abandoned, false)
+				end(Delivery{Outcome: outcome, Err: err, Holder: d.Holder, Wait: d.Wait})
 			}
 		}
 	}
-	return n.rt.Observers.Add(inner)
+	if o.Receive != nil {
+		inner.Receive = func(ctx context.Context, c base.Call, header http.Header) (context.Context, func(error)) {
+			return o.Receive(ctx, Call(c), header)
+		}
+	}
+	if o.Task != nil {
+		inner.Task = func(c base.TaskChange) {
+			o.Task(TaskChange{Set: c.Set, Key: c.Key, Token: Token(c.Token), Started: c.Started, Cause: c.Cause, Took: c.Took, Err: c.Err})
+		}
+	}
+}
+
+// resultOf returns what an observer sees of a call's error.
+func resultOf(ctx context.Context, err error, late, waits bool) (Outcome, error) {
+	if e, ok := errors.AsType[base.HandlerError](err); ok {
+		return OutcomeHandlerError, e.Err
+	}
+	return outcomeOf(ctx, err, late, waits), err
 }
 
 // outcomeOf classifies the error of a call. The call is late if its context had ended before it

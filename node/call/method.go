@@ -35,7 +35,7 @@ type Method[Req, Resp any] struct {
 	// on the owner uses the codec too, so the caller and the handler never share memory.
 	Codec Codec
 	// Propagator, if set, carries values of the caller's context to the handler. No other values
-	// reach the handler.
+	// reach the handler, except for those of a node.Observer, such as the trace of node/oteltrace.
 	Propagator Propagator
 }
 
@@ -63,7 +63,7 @@ func (m Method[Req, Resp]) Handle(target Target, fn func(ctx context.Context, ke
 		err = fmt.Errorf("%w: fn is nil", node.ErrInvalid)
 	}
 	if err == nil {
-		remove, err = t.Handle(m.Name, m.adapt(fn))
+		remove, err = t.Handle(m.Name, m.adapt(t, fn))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("handle %.100q: %w", m.Name, err)
@@ -75,7 +75,7 @@ func (m Method[Req, Resp]) Handle(target Target, fn func(ctx context.Context, ke
 }
 
 // adapt wraps fn in the method's encoding.
-func (m Method[Req, Resp]) adapt(fn func(context.Context, string, Req) (Resp, error)) call.Func {
+func (m Method[Req, Resp]) adapt(t *call.Target, fn func(context.Context, string, Req) (Resp, error)) call.Func {
 	return func(ctx context.Context, q call.Request, reply *wire.CallReply) {
 		request, err := codec.Decode[Req](m.Codec, q.Body)
 		if err != nil {
@@ -86,7 +86,10 @@ func (m Method[Req, Resp]) adapt(fn func(context.Context, string, Req) (Resp, er
 			reply.Status = wire.CallReply_NOT_OWNER
 			return
 		}
-		result, err := fn(extract(ctx, m.Propagator, q.Metadata), q.Key, request)
+		ctx, span := traceHandler(extract(ctx, m.Propagator, q.Metadata), t, q)
+		err = errNoReturn
+		defer span.End(&err)
+		result, err := fn(ctx, q.Key, request)
 		if err != nil {
 			encodeError(err, m.Errors, reply)
 			return
@@ -131,6 +134,7 @@ func (m Method[Req, Resp]) Call(ctx context.Context, target Target, key string, 
 		return result, fmt.Errorf("call %.100q: %w", m.Name, err)
 	}
 	span := t.Observe(ctx, m.Name, key)
+	trace := traceCall(ctx, t, &q)
 	reply, err := t.Call(ctx, q)
 	if err == nil {
 		result, err = m.resultOf(reply)
@@ -142,6 +146,7 @@ func (m Method[Req, Resp]) Call(ctx context.Context, target Target, key string, 
 	if reply.GetStatus() == wire.CallReply_FAILED {
 		observed = base.HandlerError{Err: err}
 	}
+	trace.End(&observed)
 	span.End(&observed)
 	return result, err
 }

@@ -3,6 +3,7 @@ package call
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/client/call"
@@ -38,7 +39,9 @@ func extract(ctx context.Context, p Propagator, metadata [][]byte) context.Conte
 	}
 	carrier := make(map[string]string, len(metadata)/2)
 	for ; len(metadata) >= 2; metadata = metadata[2:] {
-		carrier[string(metadata[0])] = string(metadata[1])
+		if name := string(metadata[0]); !strings.HasPrefix(name, headerPrefix) {
+			carrier[name] = string(metadata[1])
+		}
 	}
 	return p.Extract(ctx, carrier)
 }

@@ -99,7 +99,7 @@ func open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool
 	p.scheduler = newLockScheduler(p.shards)
 	p.view.Store(v)
 	p.calls = bridge.Of(n).Calls.Shards.Via(name, route{p})
-	p.life, p.stop = context.WithCancelCause(context.WithoutCancel(ctx))
+	p.life, p.stop = context.WithCancelCause(base.InBackground(context.WithoutCancel(ctx)))
 	handles := bridge.NamedOf[Pool](n) // Package task looks for a handle there.
 	p.implicit.Store(bridge.IsImplicit(ctx))
 	first := handles.Add(name, p)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
@@ -121,7 +122,7 @@ func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 	case <-lock.Revoked():
 	case <-lock.Done():
 	}
-	part.beforeHandover.Run(lock.Context(context.Background()))
+	part.beforeHandover.Run(lock.Context(base.InBackground(context.Background())))
 	s.markMoving()
 	part.drain()
 	s.held.CompareAndDelete(s.id, part)
@@ -217,7 +218,7 @@ func (s *slot) expectsSuccessor() bool {
 // unlock releases a lock, and reports whether the cluster confirmed that in time. Otherwise the
 // lock was lost, or the node continues the release in the background.
 func (p *Pool) unlock(lock *node.Lock) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), p.courtesy())
+	ctx, cancel := context.WithTimeout(base.InBackground(context.Background()), p.courtesy())
 	defer cancel()
 	return lock.Unlock(ctx) == nil
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/taskstore"
 )
 
@@ -120,7 +121,7 @@ func (w *worker) prepare(ctx context.Context, key string) {
 			w.log.Warn("cannot prepare a task, so its key moves unprepared", "key", key, "err", err)
 		}
 	}()
-	err = w.opts.Prepare(ctx, key)
+	err = w.opts.Prepare(base.InForeground(ctx), key)
 }
 
 // claim makes this node the key's holder in the plan, unless the move is called off.

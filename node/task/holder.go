@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/taskstore"
 )
@@ -92,7 +93,7 @@ func (m *mirror) newHolder(ctx context.Context, sc scope) (_ *holder, err error)
 	if err := m.catchUp(ctx); err != nil {
 		return nil, err
 	}
-	h := &holder{scope: sc, runner: m.runner, mirror: m, values: context.WithoutCancel(ctx), supervisors: map[string]*supervisor{}}
+	h := &holder{scope: sc, runner: m.runner, mirror: m, values: base.InForeground(context.WithoutCancel(ctx)), supervisors: map[string]*supervisor{}}
 	if m.runner.worker != nil {
 		h.hold = m.gate
 		h.detached.Store(true)

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
@@ -106,7 +107,7 @@ func unlock(lock *node.Lock) {
 	if lock == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), unlockTimeout)
+	ctx, cancel := context.WithTimeout(base.InBackground(context.Background()), unlockTimeout)
 	defer cancel()
 	_ = lock.Unlock(ctx) // After an error, the node releases the lock in the background.
 }

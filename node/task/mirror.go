@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/taskstore"
 )
@@ -61,7 +62,7 @@ func newMirror(r *runner, shard *node.Shard) *mirror {
 	if r.pool != nil {
 		m.groups = r.pool.InitialPartitions()
 	}
-	m.life, m.end = context.WithCancelCause(context.Background())
+	m.life, m.end = context.WithCancelCause(base.InBackground(context.Background()))
 	return m
 }
 

@@ -49,6 +49,7 @@ type run struct {
 	requests   int32
 	phase      phase
 	called     bool // the run has been in the phase starting
+	repeated   bool // the supervisor has called the function before; constant
 	lost       bool // the run became invalid before it had returned
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/pool"
 )
@@ -65,7 +66,7 @@ func (s *Set[T]) Run(ctx context.Context, fn func(context.Context, *Task[T]) err
 		return fn(r.ctx, t)
 	}
 	c := &runCall{localSet: l, opts: s.opts, work: work, starting: newLimit(s.opts.MaxStarting), onDemand: newLimit(s.opts.MaxOnDemand)}
-	return c.runPlacements(ctx)
+	return c.runPlacements(base.InBackground(ctx))
 }
 
 // A runCall is one call of Set.Run.

@@ -3,6 +3,7 @@ package task
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -31,6 +32,7 @@ type supervisor struct {
 // attempt runs the task once, and then starts the next attempt. Each attempt has its own goroutine,
 // because the task may end that goroutine with runtime.Goexit, or never return it.
 func (s *supervisor) attempt() {
+	began := time.Now()
 	r := s.begin()
 	if r == nil {
 		s.finish()
@@ -42,6 +44,7 @@ func (s *supervisor) attempt() {
 		}
 	}()
 	if r.awaitTurn() {
+		r.observeStart(began)
 		defer r.markStarted()
 		r.call(func(context.Context) error { return s.holder.runner.work(r) })
 	}
@@ -58,7 +61,7 @@ func (s *supervisor) begin() *run {
 		return nil
 	}
 	defer s.mu.Unlock()
-	r := &run{supervisor: s, token: token, phase: pending}
+	r := &run{supervisor: s, token: token, phase: pending, repeated: s.current != nil && s.current.called}
 	r.ctx, r.cancel = context.WithCancelCause(s.holder.values)
 	if lock != nil {
 		r.adoptLocked(lock)
@@ -119,6 +122,7 @@ func (s *supervisor) untilRetired() (context.Context, context.CancelFunc) {
 // with the next attempt.
 func (s *supervisor) conclude(r *run) {
 	h := s.holder
+	r.observeStop()
 	unlock(r.lock)
 	h.runner.leftovers.remove(r)
 	switch {

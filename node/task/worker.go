@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
@@ -78,7 +79,7 @@ func (w *worker) register(ctx context.Context) error {
 		return err
 	}
 	defer func() {
-		closing, cancel := context.WithTimeout(context.Background(), w.rt.Allow(unlockTimeout))
+		closing, cancel := context.WithTimeout(base.InBackground(context.Background()), w.rt.Allow(unlockTimeout))
 		defer cancel()
 		_ = session.Close(closing) // After an error, the node closes the session in the background.
 	}()

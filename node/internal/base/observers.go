@@ -2,6 +2,7 @@ package base
 
 import (
 	"context"
+	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,15 +15,19 @@ type Observer struct {
 	Ownership func(OwnershipChange)
 	Sync      func(took time.Duration)
 	Ping      func(peer string, rtt time.Duration)
+	Send      func(context.Context, Call, http.Header) func(Delivery)
+	Receive   func(context.Context, Call, http.Header) (context.Context, func(error))
+	Task      func(TaskChange)
 }
 
 // A Call is the internal form of node.Call.
 type Call struct {
-	Op     string
-	Shard  int
-	Name   string
-	Waits  bool
-	Method string
+	Op         string
+	Shard      int
+	Name       string
+	Waits      bool
+	Method     string
+	Background bool
 }
 
 // A HandlerError ends the Span of a call whose handler returned an error. Such an error says nothing
@@ -113,6 +118,7 @@ func (s *Observers) Call(ctx context.Context, op string, shard int, name string,
 
 // Begin is Call for any description of a call.
 func (s *Observers) Begin(ctx context.Context, c Call) (span Span) {
+	c.Background = s.Any() && IsBackground(ctx)
 	for _, o := range s.all() {
 		if o.Call == nil {
 			continue

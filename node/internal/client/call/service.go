@@ -182,11 +182,19 @@ func (t *Target) closed() error {
 
 // Observe reports the beginning of a call to the node's observers.
 func (t *Target) Observe(ctx context.Context, method, key string) base.Span {
-	observers := &t.service.rt.Observers
+	observers := t.Observers()
 	if !observers.Any() {
 		return nil
 	}
-	return observers.Begin(ctx, base.Call{Op: "call", Shard: t.route.Shard(key), Name: key, Method: method})
+	return observers.Begin(ctx, t.Describe(method, key))
+}
+
+// Observers returns the observers of the target's node.
+func (t *Target) Observers() *base.Observers { return &t.service.rt.Observers }
+
+// Describe returns what observers see of a call.
+func (t *Target) Describe(method, key string) base.Call {
+	return base.Call{Op: "call", Shard: t.route.Shard(key), Name: key, Method: method}
 }
 
 // StopServing tells peers to send no more calls. The node must have handed over all of its keys.

@@ -34,6 +34,7 @@ type search struct {
 	r      *http.Request
 	upload shared.Upload
 	route  *hop.Route
+	trace  trace
 
 	deadline time.Time // limits the search, and not the handler
 	place    retry.Request[destination]
@@ -59,11 +60,13 @@ func (f *Handler) deliver(w http.ResponseWriter, r *http.Request, route *hop.Rou
 		to.handler = f
 	}
 	s := &search{
-		Handler: f, w: w, r: r, route: route, round: 1,
+		Handler: f, w: w, r: r, route: route, round: 1, trace: trace{arrived: began},
 		deadline: began.Add(f.rt.Timing().Request), place: f.retries.Begin(to), timeout: f.rt.AttemptTimeout(),
 	}
 	defer s.place.End()
+	defer s.trace.finish(hop.Result{Outcome: hop.Interrupted}) // This takes effect only after a panic.
 	if result, local := s.run(); !local {
+		s.trace.finish(result)
 		s.conclude(result, began)
 	}
 }
@@ -79,6 +82,7 @@ func (s *search) run() (_ hop.Result, local bool) {
 		if s.tries == 0 {
 			node = route.Likely(route.Key)
 		}
+		s.traceAttempt(node)
 		result := s.try(node)
 		if result.Outcome != hop.NotRun {
 			return result, false
@@ -90,7 +94,7 @@ func (s *search) run() (_ hop.Result, local bool) {
 		}
 		if err != nil {
 			s.logFailure(err)
-			return hop.Result{Outcome: hop.Unavailable}, false
+			return hop.Result{Outcome: hop.Unavailable, Err: err}, false
 		}
 	}
 }
@@ -101,6 +105,7 @@ func (s *search) tryHere() (ran bool) {
 		return false
 	}
 	s.place.Accepted()
+	s.traceLocalRun()
 	began := time.Now()
 	if s.serve(s.w, s.upload.Restore(s.r), o) {
 		return true
@@ -117,7 +122,7 @@ func (s *search) try(node string) hop.Result {
 		return hop.Result{}
 	}
 	a := &hop.Attempt{
-		Request: s.Requests.BeginRelay(s.w, s.upload.Restore(s.r)), Cluster: s.cluster.Load().ID, Route: s.route, Member: m,
+		Request: s.Requests.BeginRelay(s.w, s.trace.attach(s.upload.Restore(s.r))), Cluster: s.cluster.Load().ID, Route: s.route, Member: m,
 		Repeated: s.tries > 0, Accepted: s.place.Accepted, Reserves404: s.cfg.Await != nil,
 	}
 	defer a.Request.Finish()

@@ -71,7 +71,9 @@ func (s *Service) ConfigureServer(server *http.Server) {
 		if r == nil {
 			return
 		}
-		q := s.Requests.Begin(r.Context(), w, r)
+		ctx, span := s.traceArrival(r)
+		defer span.End(new(error))
+		q := s.Requests.Begin(ctx, w, r)
 		defer q.Finish()
 		next.ServeHTTP(q.Writer, q.HTTP)
 	})
