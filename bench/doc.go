@@ -1,6 +1,7 @@
 // Bench measures oarlock with real processes on a real disk:
 //
-//	go run ./bench          the main workloads, under 5 minutes
+//	go run ./bench          writes, locks, reads and tasks, under 2 minutes
+//	go run ./bench -quick   the main workloads, under 5 minutes
 //	go run ./bench -full    all workloads, under 90 minutes
 //	go run ./bench -store   a million records and an hour of writes, about 150 minutes
 //	go run ./bench -stress  heavy loads beside an unrelated shard, about 7 minutes
@@ -50,6 +51,9 @@
 //   - handoff: acquire and release one lock that all clients want.
 //   - campaign: win and resign an uncontested election.
 //   - watch: the time from before one client's write until the other clients see it.
+//   - routed: send an HTTP request for one of 1,000 tasks to the client's own process. About two
+//     thirds of the requests are forwarded.
+//   - takeover-tasks: the time from SIGKILL of the process with the most tasks until all 1,000 run again.
 //   - takeover-owner: the time from SIGKILL of the process that leads the most shards until Own
 //     callbacks have started elsewhere for all of them. Other systems use elections in place of
 //     Own. Their victim holds those elections but does not lead the store, so they measure session

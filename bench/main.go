@@ -9,5 +9,6 @@ import (
 )
 
 func main() {
-	os.Exit(harness.Main(harness.Program{Systems: []harness.System{oarlock.WithTLS(), oarlock.System()}, Stress: stress.Program()}))
+	systems := []harness.System{oarlock.WithTLS(), oarlock.System()}
+	os.Exit(harness.Main(harness.Program{Systems: systems, Overview: true, Stress: stress.Program()}))
 }

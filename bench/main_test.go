@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -26,10 +27,15 @@ func TestMain(m *testing.M) {
 // TestRun_Check: every workload works with real processes, one of which is killed and one shut down, and nothing is left on the disk.
 func TestRun_Check(t *testing.T) {
 	dir, file := t.TempDir(), filepath.Join(t.TempDir(), "rows.json")
+	t.Setenv("TMPDIR", t.TempDir())
 	var out bytes.Buffer
 	p := harness.Program{Systems: []harness.System{oarlock.System()}}
 	if err := p.Run(t.Context(), []string{"-check", "-dir", dir, "-json", file}, &out); err != nil {
 		t.Fatalf("%v\n%s", err, out.Bytes())
+	}
+	_, path, _ := strings.Cut(out.String(), "The charts are in ")
+	if page, err := os.ReadFile(strings.TrimSpace(path)); err != nil || !bytes.Contains(page, []byte("<h2>takeover-tasks")) {
+		t.Errorf("the page %q lacks the chart of tasks; error %v", path, err)
 	}
 	b, err := os.ReadFile(file)
 	if err != nil {
@@ -50,7 +56,7 @@ func TestRun_Check(t *testing.T) {
 	want := []string{
 		"campaign", "churn-1ms", "churn-1ms-disk", "churn-1ms-memory", "fill", "fill-disk", "fill-memory", "fill-restart", "fill-written",
 		"found", "get", "handoff", "handover", "held-cpu", "held-memory", "idle-cpu", "idle-memory", "lock", "put", "put-random", "restart",
-		"takeover-lock", "takeover-owner", "watch",
+		"routed", "takeover-lock", "takeover-owner", "takeover-tasks", "watch",
 	}
 	if harness.WrittenTo(dir) == 0 { // its file system has no device that counts
 		want = slices.DeleteFunc(want, func(w string) bool { return w == harness.FillWritten })

@@ -2,8 +2,6 @@ package harness
 
 import (
 	"context"
-	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -53,10 +51,12 @@ func (r *runner) takeAll(ctx context.Context, turns []turn) []error {
 	errs := make([]error, len(turns))
 	clusters, parts := make([]*cluster, len(turns)), make([]*results, len(turns))
 	for i, t := range turns {
-		fmt.Fprintf(os.Stderr, "%s, round %d: %s\n", t.batch.name, t.round+1, t.system.Name)
 		parts[i] = newResults()
 		parts[i].begin(t.round)
-		clusters[i], errs[i] = r.bootstrap(ctx, t)
+		errs[i] = r.progress.do(t, bootstrapStep, func() (err error) {
+			clusters[i], err = r.bootstrap(ctx, t)
+			return err
+		})
 	}
 	_ = proc.Together(len(turns), func(i int) error {
 		if errs[i] == nil {

@@ -22,6 +22,8 @@ func terms() []term {
 		{Handoff, "acquire and release one lock that all clients want"},
 		{Campaign, "win and resign an uncontested election"},
 		{Watch, "time from a write until other clients see it"},
+		{Routed, "an HTTP request to any process, answered by a random key's task"},
+		{TakeoverTasks, fmt.Sprintf("time from SIGKILL until all %d tasks run again", TaskKeys)},
 		{Found, "time to bootstrap a new cluster"},
 		{Restart, "time until a restarted member is ready"},
 		{Handover, "time from a graceful shutdown until the work resumes elsewhere"},
@@ -36,6 +38,16 @@ func terms() []term {
 		{HeldCPU, "CPU of an idle member while the locks are held"},
 		{HeldMemory, "memory that the held locks add to a member"},
 	}
+}
+
+// meaning explains a term, or returns "" for a term that only the documentation explains.
+func meaning(name string) string {
+	for _, t := range terms() {
+		if t.name == name {
+			return t.meaning
+		}
+	}
+	return ""
 }
 
 // legend explains the terms that the rows use.

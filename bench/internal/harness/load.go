@@ -134,6 +134,12 @@ func (l *load) operation(ctx context.Context, s Server, c client) (func() (time.
 		}), nil
 	case Get:
 		return timed(func() error { return s.Get(ctx, c.Shard, name) }), s.Put(ctx, c.Shard, name, value)
+	case Routed:
+		host, ok := s.(TaskHost)
+		if !ok {
+			return nil, errors.ErrUnsupported
+		}
+		return timed(func() error { return host.Request(ctx, rand.N(TaskKeys)) }), nil
 	case Lock:
 		return held(s.Lock, name, true), nil
 	case Handoff:

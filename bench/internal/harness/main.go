@@ -2,7 +2,6 @@ package harness
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -25,12 +24,15 @@ type Program struct {
 	// Draw, if not nil, writes charts of the rows to files whose names begin with path, and returns
 	// the names.
 	Draw func(path string, rows []Row) ([]string, error)
+	// Overview makes the plan of two minutes the default, instead of the plan of -quick.
+	Overview bool
 	// Stress is what -stress runs.
 	Stress Stress
 }
 
 // options are the command-line flags.
 type options struct {
+	quick               bool
 	check, full, store  bool
 	json, results, dir  string
 	systems             string
@@ -66,12 +68,13 @@ func (p Program) Run(ctx context.Context, args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	o.quick = o.quick || !p.Overview
 	return p.run(ctx, o, out)
 }
 
 func parse(args []string) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
-	f.Bool("quick", true, "three rounds of the main workloads, a second each")
+	f.BoolVar(&o.quick, "quick", false, "three rounds of the main workloads, about 5 minutes; the default with -run, and of bench/peers")
 	f.BoolVar(&o.check, "check", false, "every workload for an instant, to see that all systems work; the numbers mean nothing")
 	f.BoolVar(&o.full, "full", false, "everything, under 90 minutes")
 	f.BoolVar(&o.store, "store", false, "what a million records take, and an hour of writes; about 150 minutes")
@@ -80,7 +83,7 @@ func parse(args []string) (o options, err error) {
 	f.BoolVar(&o.published, "published", false, "the comparison with etcd in docs/benchmarks.md, on this disk and with 5 ms syncs")
 	f.IntVar(&o.clusters, "clusters", 1, "with -failover or -published, kill and freeze members in this many clusters at once")
 	f.StringVar(&o.json, "json", "", "write the results to this `file`, too, as a JSON array")
-	f.StringVar(&o.results, "results", "", "write text, JSON and charts into this `directory`")
+	f.StringVar(&o.results, "results", "", "write the report, its JSON and the page with charts into this `directory`; otherwise the page is a temporary file")
 	f.StringVar(&o.dir, "dir", "", "keep the data of all systems in this `directory` while they run; it decides which disk is measured")
 	f.StringVar(&o.systems, "systems", "", "only these systems, separated by commas; oarlock-tls and etcd-tls run only if named")
 	f.IntVar(&o.rounds, "rounds", 0, "so many rounds of everything instead of the plan's, however long that takes")
@@ -88,7 +91,7 @@ func parse(args []string) (o options, err error) {
 	f.DurationVar(&o.period, "period", 5*time.Minute, "with -store, scales the three churn runs, which last 12, 12 and 2 periods")
 	f.BoolVar(&o.keep, "keep", false, "keep the directory with the logs of the systems")
 	f.StringVar(&o.profile, "profile", "", "have each member write a CPU profile into this `directory` when it ends in order")
-	only := f.String("run", "", "only what matches this `regexp`: put, put-random, put-new, get, lock, handoff, campaign, watch, each with its case, as in 'put owner, 64 clients'; idle, unused, takeover, takeover-lock-leader, takeover-silent, handover, restart, held, footprint, fill, churn")
+	only := f.String("run", "", "only what matches this `regexp`: put, put-random, put-new, get, lock, handoff, campaign, watch, routed, each with its case, as in 'put owner, 64 clients'; idle, unused, takeover, takeover-tasks, takeover-lock-leader, takeover-silent, handover, restart, held, footprint, fill, churn")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
@@ -116,7 +119,7 @@ func parse(args []string) (o options, err error) {
 
 // plan returns the plan that the options select.
 func (o options) plan() plan {
-	p := quick()
+	p := overview()
 	switch {
 	case o.check:
 		p = check()
@@ -128,6 +131,8 @@ func (o options) plan() plan {
 		p = published()
 	case o.failover:
 		p = failover()
+	case o.quick || o.run.String() != "":
+		p = quick()
 	}
 	if o.rounds > 0 {
 		p.rounds, p.exact, p.limit = o.rounds, true, 24*time.Hour
@@ -165,21 +170,25 @@ func (p Program) run(ctx context.Context, o options, out io.Writer) (err error) 
 	if len(report.systems) == 0 {
 		return fmt.Errorf("none of the systems %q can run here", o.systems)
 	}
+	batches, names := plan.matching(o.run)
+	if len(batches) == 0 && !p.measuresFootprint(o) {
+		return fmt.Errorf("-run %q matches nothing in the plan %s, which has:\n  %s", o.run, plan.name, strings.Join(names, "\n  "))
+	}
 	report.machine, err = look(dir)
 	if err != nil {
 		return err
 	}
-	rows, failed := p.measure(ctx, o, report, dir)
-	return errors.Join(report.print(out, rows), p.write(o, report, rows), failed)
+	rows, failed := p.measure(ctx, o, report, batches, dir)
+	return errors.Join(report.print(out, rows), p.write(o, report, rows, out), failed)
 }
 
 // measure returns the results so far, even with an error.
-func (p Program) measure(ctx context.Context, o options, report *report, dir string) (rows []Row, err error) {
+func (p Program) measure(ctx context.Context, o options, report *report, batches []batch, dir string) (rows []Row, err error) {
 	limited, cancel := context.WithTimeoutCause(ctx, report.plan.limit, errors.New("the time for the whole run is over"))
 	defer cancel()
-	r := &runner{systems: report.systems, plan: report.plan, dir: dir, only: o.run, clusters: o.clusters, results: report.results}
-	err = r.run(limited)
-	if p.Also != nil && limited.Err() == nil && o.full && o.run.MatchString("footprint") {
+	r := &runner{systems: report.systems, plan: report.plan, dir: dir, clusters: o.clusters, results: report.results}
+	err = r.run(limited, batches)
+	if limited.Err() == nil && p.measuresFootprint(o) {
 		report.results.begin(0)
 		err = errors.Join(err, p.Also(limited, func(system, workload string, value float64, unit string) {
 			report.results.value(system, Case{Workload: workload}, value, unit)
@@ -195,6 +204,10 @@ func (p Program) measure(ctx context.Context, o options, report *report, dir str
 	}
 	report.machine.after = loadAverage()
 	return rows, err
+}
+
+func (p Program) measuresFootprint(o options) bool {
+	return p.Also != nil && o.full && o.run.MatchString("footprint")
 }
 
 // choose returns the selected systems that can run, and prints why the other selected systems
@@ -213,46 +226,4 @@ func (p Program) choose(names string) (chosen []System) {
 		chosen = append(chosen, s)
 	}
 	return chosen
-}
-
-// write writes the files that were asked for.
-func (p Program) write(o options, r *report, rows []Row) error {
-	var errs []error
-	if o.json != "" {
-		errs = append(errs, writeRows(o.json, rows))
-	}
-	if o.results == "" {
-		return errors.Join(errs...)
-	}
-	if err := os.MkdirAll(o.results, 0o755); err != nil {
-		return err
-	}
-	path := filepath.Join(o.results, r.systems[0].Name)
-	if len(r.systems) > 1 {
-		path = filepath.Join(o.results, "peers")
-	}
-	path += "-" + r.plan.name
-	if o.syncDelay > 0 {
-		path += "-sync-" + o.syncDelay.String()
-	}
-	text, err := os.Create(path + ".txt")
-	if err != nil {
-		return err
-	}
-	errs = append(errs, r.print(text, rows), text.Close(), writeRows(path+".json", rows))
-	names := []string{path + ".txt", path + ".json"}
-	if p.Draw != nil {
-		drawn, err := p.Draw(path, rows)
-		names, errs = append(names, drawn...), append(errs, err)
-	}
-	fmt.Fprintln(os.Stderr, "written:", strings.Join(names, " "))
-	return errors.Join(errs...)
-}
-
-func writeRows(file string, rows []Row) error {
-	b, err := json.MarshalIndent(rows, "", "  ")
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(file, append(b, '\n'), 0o644)
 }

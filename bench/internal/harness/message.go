@@ -15,6 +15,7 @@ const (
 	doLock     = "lock"     // hold the lock Name in the first of Shards
 	doHold     = "hold"     // hold Count locks, spread over Shards
 	doTask     = "task"     // run the task Name with Args; see Tasker
+	doRunTasks = "runtasks" // run its share of the task set; see TaskHost
 	doShutdown = "shutdown" // hand over, stop and exit
 )
 
@@ -38,6 +39,7 @@ type answer struct {
 	Err         string `json:"err,omitempty"`
 	Unsupported bool   `json:"unsupported,omitempty"` // the system lacks this operation
 	Shards      []int  `json:"shards,omitempty"`
+	Running     int    `json:"running,omitempty"` // tasks
 	Tally       *tally `json:"tally,omitempty"`
 	Usage       *usage `json:"usage,omitempty"`
 

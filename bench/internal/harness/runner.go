@@ -17,7 +17,7 @@ type runner struct {
 	systems  []System
 	plan     plan
 	dir      string
-	only     *regexp.Regexp
+	progress *progress
 	results  *results
 	clusters int      // how many clusters of a batch that mostly sleeps run at once
 	left     sync.Map // measures that a system does not support
@@ -48,13 +48,34 @@ func (r *runner) turns(b batch) (all []turn) {
 	return all
 }
 
-// run measures until all is done or ctx ends. A system that fails is left out for the rest of its turn, and a note says why.
-func (r *runner) run(ctx context.Context) error {
-	for _, b := range r.plan.batches(r.plan) {
-		b.measures = slices.DeleteFunc(b.measures, func(m measure) bool { return !r.only.MatchString(m.name) })
-		if len(b.measures) == 0 {
-			continue
+// matching returns the plan's batches with only the measures that match, and the names of all measures.
+func (p plan) matching(pattern *regexp.Regexp) (batches []batch, names []string) {
+	for _, b := range p.batches(p) {
+		for _, m := range b.measures {
+			names = append(names, m.name)
 		}
+		b.measures = slices.DeleteFunc(b.measures, func(m measure) bool { return !pattern.MatchString(m.name) })
+		if len(b.measures) > 0 {
+			batches = append(batches, b)
+		}
+	}
+	slices.Sort(names)
+	return batches, slices.Compact(names)
+}
+
+// run measures until all is done or ctx ends. A system that fails is left out for the rest of its turn, and a note says why.
+func (r *runner) run(ctx context.Context, batches []batch) error {
+	var all []turn
+	for _, b := range batches {
+		all = append(all, r.turns(b)...)
+	}
+	r.progress = newProgress(all)
+	var printing sync.WaitGroup
+	defer printing.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	printing.Go(func() { r.progress.print(ctx, os.Stderr) }) // stops when run returns
+	for _, b := range batches {
 		for _, turns := range r.groups(b) {
 			errs := r.takeAll(ctx, turns)
 			if ctx.Err() != nil {
@@ -92,16 +113,18 @@ func (r *runner) take(ctx context.Context, t turn, c *cluster, into *results) (e
 	}()
 	into.took(t.system.Name, c.spec.timing(Found), c.founded)
 	if !t.batch.cold {
-		if err := c.runIn(ctx, r.plan.run); err != nil {
+		if err := r.progress.do(t, warmUpStep, func() error { return c.runIn(ctx, r.plan.run) }); err != nil {
 			return err
 		}
 	}
 	for i, m := range t.batch.measures {
 		id := fmt.Sprint(t.system.Name, t.batch.name, i)
-		if _, left := r.left.Load(id); left {
-			continue
-		}
-		err := m.run(ctx, c, into)
+		err := r.progress.do(t, m.name, func() error {
+			if _, left := r.left.Load(id); left {
+				return nil
+			}
+			return m.run(ctx, c, into)
+		})
 		if errors.Is(err, errors.ErrUnsupported) {
 			r.left.Store(id, true)
 		} else if err != nil {

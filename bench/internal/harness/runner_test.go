@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -54,5 +55,19 @@ func TestPlace(t *testing.T) {
 		if diff := cmp.Diff(c.want, place(c.Case, leader)); diff != "" {
 			t.Errorf("%s: %s", c.name, diff)
 		}
+	}
+}
+
+// A pattern that matches nothing is an error that lists the names, and no report is printed.
+func TestProgram_RunWithoutMatch(t *testing.T) {
+	var out strings.Builder
+	err := Program{Systems: []System{{Name: "oarlock"}}}.Run(t.Context(), []string{"-run", "writes"}, &out)
+	for _, want := range []string{`"writes"`, "put owner, 64 clients", TakeoverTasks} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %q", err, want)
+		}
+	}
+	if out.Len() > 0 {
+		t.Errorf("got a report:\n%s", &out)
 	}
 }

@@ -178,6 +178,8 @@ func (w *worker) obey(ctx context.Context, o order) outcome {
 		})}
 	case doHold:
 		return outcome{err: hold(ctx, s, o)}
+	case doRunTasks:
+		return runTaskSet(ctx, s)
 	case doTask:
 		return runTask(ctx, s, o)
 	case doShutdown:

@@ -40,6 +40,7 @@ func WithTLS() harness.System {
 type server struct {
 	harness.Unsupported
 	*node.Node
+	*taskHost
 
 	owning sync.WaitGroup
 	stop   context.CancelFunc
@@ -67,7 +68,7 @@ func open(ctx context.Context, m harness.Member, secret []byte) (harness.Server,
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &server{Node: n, stop: cancel, owned: map[int]bool{}, moved: make(chan struct{})}
+	s := &server{Node: n, taskHost: newTaskHost(n, m), stop: cancel, owned: map[int]bool{}, moved: make(chan struct{})}
 	s.owning.Go(func() { _ = n.Own(ctx, nil, s.own) }) // stops with the server
 	return s, nil
 }
@@ -149,12 +150,14 @@ func (s *server) Watch(ctx context.Context, shard int, prefix string, heard func
 }
 
 func (s *server) Shutdown(ctx context.Context) error {
+	defer s.stopServing()
 	defer s.owning.Wait()
 	defer s.stop()
 	return s.Node.Shutdown(ctx)
 }
 
 func (s *server) Close() error {
+	defer s.stopServing()
 	defer s.owning.Wait()
 	defer s.stop()
 	return s.Node.Close()

@@ -1,0 +1,32 @@
+package harness
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A long step is never silent, and the first round predicts the time of the others.
+func TestProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &runner{systems: []System{{Name: "a"}}, plan: plan{rounds: 3}}
+		turns := r.turns(batch{name: "work", cold: true, measures: []measure{{name: Put}}})
+		p := newProgress(turns)
+		ctx, cancel := context.WithTimeout(t.Context(), 31*time.Second)
+		defer cancel()
+		var out strings.Builder
+		p.do(turns[0], bootstrapStep, func() error { return Sleep(ctx, time.Second/2) })
+		p.do(turns[0], Put, func() error {
+			p.print(ctx, &out)
+			return nil
+		})
+		if got := strings.Count(out.String(), "round 1: put\n"); got != 10 {
+			t.Errorf("got %d lines in 30 s, want 10:\n%s", got, &out)
+		}
+		if got, want := p.line(31*time.Second), " 33%, about 1m2s left."; !strings.HasPrefix(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
