@@ -238,12 +238,12 @@ var levels = [][]string{
 var features = map[string][]string{
 	"node/admin":     {"taskstore", "bridge", "base/keyspace", "base/printable", "storage/writeback"},
 	"node/app":       {"base", "bridge", "client/forward", "base/printable", "base/syncx", "service", "service/settings"},
-	"node/barrier":   nil,
 	"node/call":      {"base", "client/call", "base/codec", "wire"},
+	"node/barrier":   {"definitions"},
 	"node/cli":       {"service", "service/settings", "storage/backup", "base", "cluster/bootstrap", "bridge", "base/cronexpr", "base/keyspace", "base/printable", "base/syncx", "cluster/topology", "storage/writeback"},
 	"node/cmd":       nil,
 	"node/crdt":      {"bridge", "base/syncx"},
-	"node/cron":      {"base", "base/cronexpr", "base/syncx", "bridge"},
+	"node/cron":      {"definitions", "base", "base/cronexpr", "base/syncx", "bridge"},
 	"node/discovery": {"bridge"},
 	"node/entity":    {"definitions", "base", "bridge", "client/call", "base/codec", "base/keyspace", "base/syncx"},
 	"node/fence":     nil,
@@ -251,14 +251,14 @@ var features = map[string][]string{
 	"node/limit":     {"bridge", "client/gcra", "client/ratelimit"},
 	"node/metrics":   {"bridge", "base/printable", "client/forward/hop"},
 	"node/nodetest":  {"storage/datadir", "env"}, // Package env has the tests' inspector.
-	"node/pool":      {"base", "bridge", "client/call", "client/router", "cluster/assign", "base/syncx"},
+	"node/pool":      {"definitions", "base", "bridge", "client/call", "client/router", "cluster/assign", "base/syncx"},
 	"node/task":      {"taskstore", "definitions", "base", "bridge", "client/call", "client/forward/inflight", "cluster/assign", "base/codec", "base/hold", "base/keyspace", "base/printable", "base/syncx"},
 
 	// This is what task and admin share.
 	"node/internal/taskstore": {"base", "bridge", "base/keyspace"},
 
 	// This is what task and entity share.
-	"node/internal/definitions": {"bridge"},
+	"node/internal/definitions": {"base", "bridge"},
 
 	// This is no part of a node, but what app and cli share.
 	"node/internal/service": {"base", "bridge", "base/printable", "service/settings"},

@@ -43,9 +43,11 @@ func (l *Latch) CountDown(ctx context.Context, part string) error {
 
 // Wait blocks until the latch is open or ctx ends.
 func (l *Latch) Wait(ctx context.Context) error {
-	err := l.space.await(ctx, func(parts map[string]record) (bool, error) {
-		return len(parts) >= l.count, nil
-	})
+	isOpen := func(parts map[string]record) (bool, error) { return len(parts) >= l.count, nil }
+	err := l.space.await(ctx, isOpen)
+	for errors.Is(err, node.ErrCompacted) && ctx.Err() == nil { // A recovery drops the history.
+		err = l.space.await(ctx, isOpen)
+	}
 	return describe("wait for latch", l.name, err)
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/definitions"
 )
 
 // ErrBroken means that another participant failed, gave up or died before its work was done.
@@ -39,7 +40,7 @@ type record struct {
 // A space is the set of records of one barrier or latch. Keys are relative to its prefix.
 type space struct {
 	shard  *node.Shard
-	node   string
+	node   *node.Node
 	prefix string
 }
 
@@ -48,7 +49,7 @@ func newSpace(n *node.Node, kind, name string) (space, error) {
 		return space{}, invalid("node", nil, "pass the result of node.Open")
 	}
 	prefix := keyPrefix + kind + "/" + url.PathEscape(name) + "/"
-	return space{shard: n.Shard(name), node: n.Name(), prefix: prefix}, checkName("name", name)
+	return space{shard: n.Shard(name), node: n, prefix: prefix}, checkName("name", name)
 }
 
 // inSession calls fn with a space whose ephemeral records last until fn returns or the process
@@ -71,7 +72,7 @@ func (s space) inSession(ctx context.Context, fn func(context.Context, space, no
 }
 
 func (s space) put(ctx context.Context, key string, r record, ephemeral bool) error {
-	r.Version, r.Node = version, s.node
+	r.Version, r.Node = version, s.node.Name()
 	value, err := json.Marshal(r)
 	if err == nil {
 		_, err = s.shard.Put(ctx, s.prefix+key, value, &node.PutOptions{Ephemeral: ephemeral})
@@ -128,10 +129,12 @@ func retry(ctx context.Context, err error) bool {
 // true or an error. Every follower sees the same changes in the same order.
 func (s space) follow(ctx context.Context, check func(map[string]record) (bool, error)) error {
 	records := map[string]record{}
+	var seen node.Revision
 	for event, err := range s.shard.Watch(ctx, s.prefix, &node.WatchOptions{Initial: true}) {
 		if err != nil {
-			return err
+			return s.brokenIfRecovered(ctx, err, seen)
 		}
+		seen = event.Revision
 		key := strings.TrimPrefix(event.Record.Key, s.prefix)
 		switch event.Type {
 		case node.EventPut:
@@ -150,6 +153,19 @@ func (s space) follow(ctx context.Context, check func(map[string]record) (bool, 
 		}
 	}
 	return node.ErrClosed // not reached: a watch ends with an error
+}
+
+// brokenIfRecovered adds ErrBroken to the error of a watch that a recovery has ended. The participants
+// have lost their sessions then. A new listing would mislead, because a lost barrier looks open.
+func (s space) brokenIfRecovered(ctx context.Context, cause error, seen node.Revision) error {
+	if !errors.Is(cause, node.ErrCompacted) {
+		return cause
+	}
+	recovery, err := definitions.LastRecovery(ctx, s.node, s.shard)
+	if err != nil || recovery <= seen {
+		return cause
+	}
+	return fmt.Errorf("%w: its shard was recovered: %w", ErrBroken, cause)
 }
 
 func decode(rec node.Record) (record, error) {

@@ -191,7 +191,7 @@ func Delete(ctx context.Context, n *node.Node, name string) error {
 			}
 			key := s.prefix + stateKey
 			res, err := s.shard.Txn(ctx, node.Txn{
-				If:   []node.Cond{node.ModIs(key, snap.mod)},
+				If:   []node.Cond{node.ModIs(key, snap.record.Mod)},
 				Then: []node.Op{node.DeleteOp(key)},
 			})
 			if err != nil || res.Succeeded {

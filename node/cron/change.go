@@ -2,8 +2,11 @@ package cron
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
+
+	"github.com/oarlock/oarlock/node"
 )
 
 // announce stores this node's schedule, which may differ from the stored one.
@@ -12,7 +15,7 @@ func (r *runner) announce(ctx context.Context) error {
 		line   *timeline
 		before state
 	)
-	err := r.store.update(ctx, func(st *state) error {
+	err := r.updateRestored(ctx, r.store, func(st *state) error {
 		before = *st
 		line = loadTimeline(st, r.describe(), series{r.next, r.schedule.Next(st.Start).Location()})
 		if line.matches(st) {
@@ -37,10 +40,22 @@ func (r *runner) startTime() time.Time { return r.opts.now().Add(-time.Since(r.b
 
 // update changes the state as seen through this node's timeline.
 func (r *runner) update(ctx context.Context, s store, change func(*state) error) error {
-	return s.update(ctx, func(st *state) error {
+	return r.updateRestored(ctx, s, func(st *state) error {
 		r.line.writeTo(st)
 		return change(st)
 	})
+}
+
+// updateRestored is store.update for a schedule that a recovery may just have lost or set back.
+func (r *runner) updateRestored(ctx context.Context, s store, change func(*state) error) error {
+	err := s.update(ctx, change)
+	if !errors.Is(err, node.ErrNotFound) && !errors.Is(err, node.ErrFenced) {
+		return err
+	}
+	if err := r.keeper.Restore(ctx); err != nil {
+		return err
+	}
+	return s.update(ctx, change)
 }
 
 // mustAdopt reports whether the record describes a schedule that no caller has, as at the end of a

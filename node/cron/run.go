@@ -10,6 +10,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/definitions"
 )
 
 // retryDelay is the pause after a call to the cluster has failed.
@@ -17,7 +18,8 @@ const retryDelay = time.Second
 
 // Run takes part in the schedule with the given name, 1 to 200 bytes. For each due time, oldest
 // first, one of the calling nodes calls fn. Run blocks until ctx ends or the node closes, and then
-// returns the cause of ctx or node.ErrClosed. It waits out a lost quorum.
+// returns the cause of ctx or node.ErrClosed. It waits out a lost quorum. If a recovery loses the
+// schedule or its progress, Run stores them again as this node last saw them.
 //
 // If fn returns nil the completion is recorded, even if its context has ended, so its effects must
 // be complete and durable by then. An error or a panic leads to a retry on any calling node. The
@@ -40,6 +42,7 @@ func Run(ctx context.Context, n *node.Node, name string, s Schedule, o *Options,
 // A runner is one call of Run. Only the goroutine of that call changes its fields.
 type runner struct {
 	store    store
+	keeper   *definitions.Keeper
 	clocks   *clocks
 	schedule Schedule
 	opts     Options
@@ -74,6 +77,7 @@ func newRunner(n *node.Node, name string, s Schedule, o *Options, fn func(contex
 	}
 	r.opts.Logger = r.opts.Logger.With("schedule", name)
 	r.clocks = &clocks{node: n, store: r.store, now: r.opts.now, log: r.opts.Logger, schedule: r.describe()}
+	r.keeper = &definitions.Keeper{Node: n, Shard: r.store.shard, Key: r.store.prefix + stateKey}
 	return r, err
 }
 
@@ -85,6 +89,7 @@ func (r *runner) run(ctx context.Context) error {
 	}
 	defer r.clocks.withdraw(ctx)
 	defer r.claimName()()
+	defer r.keeper.Register()()
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	watchCtx, stop := context.WithCancel(ctx)
@@ -130,7 +135,7 @@ func (r *runner) claimName() (release func()) {
 // watch signals when a record of the schedule changes, or the node closes.
 func (r *runner) watch(ctx context.Context, changed chan<- struct{}) {
 	for ctx.Err() == nil {
-		for _, err := range r.store.shard.Watch(ctx, r.store.prefix, &node.WatchOptions{Initial: true}) {
+		for _, err := range r.keeper.Watch(ctx, r.store.prefix) {
 			if err != nil && ctx.Err() == nil {
 				r.opts.Logger.Debug("cron watch ended", "err", err) // step reports lasting errors
 			}
@@ -143,8 +148,12 @@ func (r *runner) watch(ctx context.Context, changed chan<- struct{}) {
 // step does what the schedule needs now. It returns how long to wait if no record changes.
 func (r *runner) step(ctx context.Context) (time.Duration, error) {
 	snap, err := r.store.read(ctx)
+	if err != nil {
+		return 0, err
+	}
+	current, err := r.keeper.Observe(ctx, snap.record, snap.revision)
 	switch {
-	case err != nil:
+	case err != nil || !current:
 		return 0, err
 	case snap.state == nil && r.line != nil:
 		return 0, fmt.Errorf("the schedule was deleted: %w", node.ErrNotFound)

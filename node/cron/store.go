@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/definitions"
 )
 
 // The records of a schedule are keyPrefix + escaped name + "/" + stateKey, and the same with
@@ -40,9 +41,10 @@ type reading struct {
 
 // A snapshot holds the records of one schedule at one revision.
 type snapshot struct {
-	state  *state // nil if the schedule is not stored
-	mod    node.Revision
-	clocks map[string]reading // by node ID
+	state    *state      // nil if the schedule is not stored
+	record   node.Record // of the state
+	revision node.Revision
+	clocks   map[string]reading // by node ID
 }
 
 // add decodes a record. key is the part of its key after the schedule's prefix.
@@ -57,7 +59,7 @@ func (s *snapshot) add(key string, rec node.Record) error {
 		}
 		s.clocks[id] = r
 	} else if key == stateKey {
-		s.state, s.mod = new(state), rec.Mod
+		s.state, s.record = new(state), rec
 		return decode(rec.Key, rec.Value, s.state)
 	}
 	return nil
@@ -111,6 +113,7 @@ func (s store) read(ctx context.Context) (snapshot, error) {
 	if err != nil {
 		return snap, err
 	}
+	snap.revision = list.Revision
 	for rec, err := range list.All() {
 		if err == nil {
 			err = snap.add(strings.TrimPrefix(rec.Key, s.prefix), rec)
@@ -134,13 +137,17 @@ func (s store) readStored(ctx context.Context) (snapshot, error) {
 // encode returns the state in the form that the cluster's format has.
 func (s store) encode(st state) ([]byte, error) { return json.Marshal(s.withoutNewFields(st)) }
 
-// create stores a new schedule, unless another node was faster.
+// create stores a new schedule, unless another node was faster or has kept the schedule through
+// a recovery.
 func (s store) create(ctx context.Context, st *state) error {
 	value, err := s.encode(*st)
 	if err != nil {
 		return err
 	}
 	key := s.prefix + stateKey
+	if err := definitions.Recall(ctx, s.node, s.shard, key); err != nil {
+		return err
+	}
 	_, err = s.shard.Txn(ctx, node.Txn{
 		If:   []node.Cond{node.KeyAbsent(key)},
 		Then: []node.Op{node.PutOp(key, value, nil)},

@@ -92,7 +92,7 @@ func open(ctx context.Context, n *node.Node, name string, o Options) (*kind, err
 	if err := k.placement.establish(ctx, n, name); err != nil {
 		return nil, err
 	}
-	k.placement.lend(n, name)
+	k.placement.keep(n, name)
 	k.shared.opened.Store(name, k)
 	return k, nil
 }

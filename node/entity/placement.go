@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/definitions"
 	"github.com/oarlock/oarlock/node/pool"
 )
@@ -64,10 +65,36 @@ func (p placement) encode() []byte {
 	return value
 }
 
-// lend offers an established placement to other nodes.
-func (p placement) lend(n *node.Node, name string) {
+// keep offers an established placement to other nodes, and stores it again after a recovery.
+func (p placement) keep(n *node.Node, name string) {
 	answer := func(context.Context, string, []byte) ([]byte, error) { return p.encode(), nil }
-	_, _ = n.Answer(placementTopic+name, answer) // This fails only if an earlier Open lends the placement.
+	if _, err := n.Answer(placementTopic+name, answer); err != nil {
+		return // An earlier Open keeps the placement.
+	}
+	keeper := &definitions.Keeper{Node: n, Shard: n.Shard(keyspace.Kinds), Key: keyspace.Kinds + name}
+	keeper.Assume(p.encode())
+	rt := bridge.Of(n).Runtime
+	rt.Tasks.Go(func() { // Stops with the node.
+		defer keeper.Register()()
+		for ; rt.Ctx.Err() == nil; syncx.Sleep(rt.Ctx, retryInterval) {
+			for _, err := range keeper.Watch(rt.Ctx, keeper.Key) {
+				if err != nil {
+					rt.Log.Debug("the watch of a kind's placement ended", "kind", name, "err", err)
+				}
+			}
+		}
+	})
+}
+
+// create stores the placement of a new kind. It returns node.ErrConflict if the kind exists, which
+// includes a kind that a recovery has lost and another node still uses.
+func (p placement) create(ctx context.Context, n *node.Node, name string) error {
+	shard, key := n.Shard(keyspace.Kinds), keyspace.Kinds+name
+	if err := definitions.Recall(ctx, n, shard, key); err != nil {
+		return err
+	}
+	_, err := shard.CompareAndSwap(ctx, key, 0, p.encode(), nil)
+	return err
 }
 
 // establish stores p as the placement of a new kind, or checks it against the stored placement.
@@ -76,7 +103,7 @@ func (p placement) establish(ctx context.Context, n *node.Node, name string) err
 		stored, err := readOrBorrowPlacement(ctx, n, name)
 		if isAbsent(err) {
 			stored = p
-			_, err = n.Shard(keyspace.Kinds).CompareAndSwap(ctx, keyspace.Kinds+name, 0, p.encode(), nil)
+			err = p.create(ctx, n, name)
 		}
 		transient := errors.Is(err, node.ErrConflict) || base.IsOutage(err)
 		switch {

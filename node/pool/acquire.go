@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
@@ -19,6 +20,9 @@ const revokeAfter = 2 * time.Second
 // errSuperseded means that the pool has been doubled, and the partition must not be used again.
 var errSuperseded = errors.New("the partition has been split")
 
+// errFloorReplaced means that a recovery may have lowered the floor since this worker raised it.
+var errFloorReplaced = errors.New("the pool's floor has been replaced")
+
 // acquire returns the partition's lock once no other holder of any of its keys is left, and this
 // node's earlier callbacks for those keys have returned.
 //
@@ -29,7 +33,8 @@ var errSuperseded = errors.New("the partition has been split")
 //  1. Raise the floor to its size.
 //  2. Acquire its lock.
 //  3. Wait until each lock of a smaller size for the same keys has been free since step 1.
-//  4. Read the floor, and give up if it is above its size.
+//  4. Read the floor, and give up if it is above its size. Start again if its record has changed
+//     otherwise since step 1, because a recovery can lose the floor and bring back older locks.
 //
 // Take two workers that get past step 4 with a common key, one at a smaller size than the other.
 // The first read the floor before the second's step 1, so it had its lock before that too. The
@@ -37,7 +42,7 @@ var errSuperseded = errors.New("the partition has been split")
 // lock. Both locks and the floor are in one shard, whose log orders these events. Nothing depends on
 // what either worker believes about the plan.
 func (s *slot) acquire(ctx context.Context) (*node.Lock, error) {
-	older, err := s.prepare(ctx)
+	prepared, err := s.prepare(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +51,7 @@ func (s *slot) acquire(ctx context.Context) (*node.Lock, error) {
 	if err != nil {
 		return nil, err
 	}
-	if older != nil || len(s.earlier) > 0 {
+	if prepared != nil || len(s.earlier) > 0 {
 		s.markMoving()
 	}
 	s.markReady()
@@ -54,10 +59,10 @@ func (s *slot) acquire(ctx context.Context) (*node.Lock, error) {
 		err = context.Cause(held)
 	}
 	if err == nil {
-		err = s.awaitAncestors(ctx, older)
+		err = s.awaitAncestors(ctx, prepared)
 	}
 	if err == nil {
-		err = s.checkFloor(ctx)
+		err = s.checkFloor(ctx, prepared)
 	}
 	if err != nil {
 		s.unlock(lock)
@@ -86,22 +91,34 @@ type shardState struct {
 	// inspecting has an element while a lock is read. Thousands of reads at once would delay the lease
 	// of the shard's owner.
 	inspecting chan struct{}
-	floor      *syncx.SharedCall[int]
+	floor      *syncx.SharedCall[floor]
 
-	turn chan struct{} // has an element while the fields below are in use
-	size int           // the floor is at least this
+	turn     chan struct{} // has an element while prepared is in use
+	prepared *preparation  // nil until a slot has raised the floor
+}
+
+// A floor is the decoded record with floorKey. It is zero in a shard that has seen no doubling.
+type floor struct {
+	size     int
+	revision node.Revision
+}
+
+// A preparation is the result of step 1.
+type preparation struct {
+	floor    floor
+	outdated atomic.Bool // step 4 has found another record
 	// older has the names of the locks of smaller sizes that may have been in use ever since the
 	// floor was raised.
-	older *sync.Map
+	older sync.Map
 }
 
 func newShardState() shardState {
-	return shardState{inspecting: make(chan struct{}, 1), floor: syncx.NewSharedCall[int](), turn: make(chan struct{}, 1)}
+	return shardState{inspecting: make(chan struct{}, 1), floor: syncx.NewSharedCall[floor](), turn: make(chan struct{}, 1)}
 }
 
-// prepare raises the shard's floor, and returns the older locks to wait for. The slots of a shard
-// share that work.
-func (s *slot) prepare(ctx context.Context) (older *sync.Map, err error) {
+// prepare raises the shard's floor, and finds the older locks to wait for. The slots of a shard
+// share that work. A partition of the initial size needs no preparation, and gets nil.
+func (s *slot) prepare(ctx context.Context) (*preparation, error) {
 	initial := s.view.Load().Initial
 	if s.id.size == initial {
 		return nil, nil
@@ -113,82 +130,93 @@ func (s *slot) prepare(ctx context.Context) (older *sync.Map, err error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	if known.size > s.id.size {
-		return nil, errSuperseded
-	} else if known.size == s.id.size {
-		return known.older, nil
+	if last := known.prepared; last == nil || last.floor.size < s.id.size || last.outdated.Load() {
+		fresh, err := s.newPreparation(ctx, initial)
+		if err != nil {
+			return nil, err
+		}
+		known.prepared = fresh
 	}
-	if err := s.raiseFloor(ctx); err != nil {
+	if known.prepared.floor.size > s.id.size {
+		return nil, errSuperseded
+	}
+	return known.prepared, nil
+}
+
+func (s *slot) newPreparation(ctx context.Context, initial int) (*preparation, error) {
+	raised, err := s.raiseFloor(ctx)
+	if err != nil {
 		return nil, err
 	}
-	older = &sync.Map{}
-	for size := initial; size < s.id.size; size *= 2 {
+	prepared := &preparation{floor: raised}
+	for size := initial; size < min(raised.size, MaxPartitions); size *= 2 {
 		for info, err := range s.shard.Locks(ctx, s.keys.locks(size)) {
 			if err != nil {
 				return nil, err
 			}
-			older.Store(info.Name, nil)
+			prepared.older.Store(info.Name, nil)
 		}
 	}
-	known.size, known.older = s.id.size, older
-	return older, nil
+	return prepared, nil
 }
 
-func (s *slot) raiseFloor(ctx context.Context) error {
+func (s *slot) raiseFloor(ctx context.Context) (floor, error) {
 	for {
-		floor, revision, err := s.readFloor(ctx)
-		if err != nil || floor >= s.id.size {
-			return err
+		stored, err := s.readFloor(ctx)
+		if err != nil || stored.size >= s.id.size {
+			return stored, err
 		}
 		result, err := s.shard.Txn(ctx, node.Txn{
-			If:   []node.Cond{node.ModIs(s.keys.key(floorKey), revision)},
+			If:   []node.Cond{node.ModIs(s.keys.key(floorKey), stored.revision)},
 			Then: []node.Op{node.PutOp(s.keys.key(floorKey), []byte(strconv.Itoa(s.id.size)), nil)},
 		})
 		if err != nil || result.Succeeded {
-			return err
+			return floor{s.id.size, result.Revision}, err
 		}
 	}
 }
 
-func (s *slot) checkFloor(ctx context.Context) error {
-	floor, err := s.shardState.floor.Do(ctx, func() (int, error) {
-		floor, _, err := s.readFloor(ctx)
-		return floor, err
-	})
-	if err == nil && floor > s.id.size {
+func (s *slot) checkFloor(ctx context.Context, prepared *preparation) error {
+	stored, err := s.shardState.floor.Do(ctx, func() (floor, error) { return s.readFloor(ctx) })
+	switch {
+	case err != nil:
+		return err
+	case stored.size > s.id.size:
 		return errSuperseded
+	case prepared != nil && stored != prepared.floor:
+		prepared.outdated.Store(true)
+		return errFloorReplaced
 	}
-	return err
+	return nil
 }
 
-// readFloor returns zero for a shard that has seen no doubling.
-func (s *slot) readFloor(ctx context.Context) (int, node.Revision, error) {
+func (s *slot) readFloor(ctx context.Context) (floor, error) {
 	record, err := s.shard.Get(ctx, s.keys.key(floorKey))
 	if isAbsent(err) {
-		return 0, 0, nil
+		return floor{}, nil
 	} else if err != nil {
-		return 0, 0, err
+		return floor{}, err
 	}
-	floor, err := strconv.Atoi(string(record.Value))
+	size, err := strconv.Atoi(string(record.Value))
 	if err != nil {
-		return 0, 0, fmt.Errorf("%w: %s is %.100q", node.ErrBadValue, record.Key, record.Value)
+		return floor{}, fmt.Errorf("%w: %s is %.100q", node.ErrBadValue, record.Key, record.Value)
 	}
-	return floor, record.Mod, nil
+	return floor{size, record.Mod}, nil
 }
 
 // awaitAncestors passes through the queue of each older lock for the partition's keys. It takes the
 // locks in shared mode, so that the two halves do not wait for each other.
-func (s *slot) awaitAncestors(ctx context.Context, older *sync.Map) error {
+func (s *slot) awaitAncestors(ctx context.Context, prepared *preparation) error {
 	for size := s.view.Load().Initial; size < s.id.size; size *= 2 {
 		ancestor := s.id.ancestor(size)
-		if _, ok := older.Load(s.keys.lock(ancestor)); !ok {
+		if _, ok := prepared.older.Load(s.keys.lock(ancestor)); !ok {
 			continue
 		}
 		lock, err := s.queue(ctx, ancestor, (*node.Shard).RLock, func() {})
 		if err != nil {
 			return err
 		}
-		older.Delete(s.keys.lock(ancestor))
+		prepared.older.Delete(s.keys.lock(ancestor))
 		s.unlock(lock)
 	}
 	return nil

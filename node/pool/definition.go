@@ -9,6 +9,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/cluster/assign"
+	"github.com/oarlock/oarlock/node/internal/definitions"
 )
 
 // MaxPartitions is the largest number of partitions in a pool.
@@ -17,6 +18,8 @@ const MaxPartitions = assign.MaxPartitions
 // ErrMismatch means that the requested number of partitions does not fit the existing pool. The
 // pool was not changed.
 var ErrMismatch = errors.New("the pool has a different number of partitions")
+
+var errNoPool = fmt.Errorf("%w: there is no such pool", node.ErrNotFound)
 
 // A definition is the stored size of a pool. Initial never changes, and Partitions only doubles.
 type definition struct {
@@ -57,7 +60,7 @@ func define(ctx context.Context, n *node.Node, name string, size int) (definitio
 	home, key := n.Shard(name), keyspaceOf(name).key(definitionKey)
 	for {
 		d := definition{Initial: size}
-		record, err := home.Get(ctx, key)
+		record, err := readDefinition(ctx, n, name, size)
 		switch {
 		case err == nil:
 			d, err = decodeDefinition(record.Value)
@@ -71,7 +74,7 @@ func define(ctx context.Context, n *node.Node, name string, size int) (definitio
 		case !isAbsent(err):
 			return definition{}, err
 		case size == 0:
-			return definition{}, fmt.Errorf("%w: there is no such pool", node.ErrNotFound)
+			return definition{}, errNoPool
 		}
 		d.Partitions = size
 		value, _ := json.Marshal(d) // Two integers always encode.
@@ -83,6 +86,24 @@ func define(ctx context.Context, n *node.Node, name string, size int) (definitio
 			return d, err
 		}
 	}
+}
+
+// readDefinition reads the record of a pool's definition. If the record does not cover size, a recovery
+// may have lost the pool or a doubling, so the nodes that use the pool restore it first. A new pool
+// with another initial size would give their keys a second set of locks.
+func readDefinition(ctx context.Context, n *node.Node, name string, size int) (node.Record, error) {
+	home, key := n.Shard(name), keyspaceOf(name).key(definitionKey)
+	record, err := home.Get(ctx, key)
+	if err != nil && !isAbsent(err) {
+		return record, err
+	}
+	if d, err := decodeDefinition(record.Value); err == nil && d.Partitions >= size {
+		return record, nil
+	}
+	if err := definitions.Recall(ctx, n, home, key); err != nil {
+		return node.Record{}, err
+	}
+	return home.Get(ctx, key)
 }
 
 // isAbsent reports whether a read found no record. An error can also match ErrNotFound because it

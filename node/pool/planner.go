@@ -158,20 +158,29 @@ func (v *view) revise(keys keyspace, in assign.Input) (node.Txn, bool) {
 		return node.Txn{}, false
 	}
 	key, value := keys.step(v.lastStep()+1), step.Encode()
-	txn := node.Txn{If: []node.Cond{node.KeyAbsent(key)}}
-	if len(v.steps) > 0 {
-		txn.If = append(txn.If, node.KeyExists(keys.step(v.lastStep())))
-	}
-	var obsolete []uint64
+	var deletions []node.Op
 	if whole || len(v.steps) >= maxSteps || len(value) > v.room {
 		for _, m := range step.Moves {
 			in.Table[m.Partition] = m.Slot
 		}
-		value, obsolete = assign.FullStep(in.Table).Encode(), v.steps[:min(len(v.steps), maxSteps)]
+		value, deletions = assign.FullStep(in.Table).Encode(), v.deleteSteps(keys)
 	}
-	txn.Then = []node.Op{node.PutOp(key, value, nil)}
-	for _, number := range obsolete {
-		txn.Then = append(txn.Then, node.DeleteOp(keys.step(number)))
+	return node.Txn{If: v.planIsCurrent(keys), Then: append([]node.Op{node.PutOp(key, value, nil)}, deletions...)}, true
+}
+
+// planIsCurrent returns the conditions under which the view has the plan's last step.
+func (v *view) planIsCurrent(keys keyspace) []node.Cond {
+	conditions := []node.Cond{node.KeyAbsent(keys.step(v.lastStep() + 1))}
+	if len(v.steps) > 0 {
+		conditions = append(conditions, node.KeyExists(keys.step(v.lastStep())))
 	}
-	return txn, true
+	return conditions
+}
+
+// deleteSteps returns the deletions of the steps that a full step makes obsolete.
+func (v *view) deleteSteps(keys keyspace) (deletions []node.Op) {
+	for _, number := range v.steps[:min(len(v.steps), maxSteps)] {
+		deletions = append(deletions, node.DeleteOp(keys.step(number)))
+	}
+	return deletions
 }

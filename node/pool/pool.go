@@ -16,6 +16,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/client/call"
+	"github.com/oarlock/oarlock/node/internal/definitions"
 )
 
 // retryInterval is the pause after a failed call to the cluster.
@@ -28,6 +29,7 @@ type Pool struct {
 	name      string
 	keys      keyspace
 	home      *node.Shard // has the definition, the workers and the plan
+	keeper    *definitions.Keeper
 	shards    int
 	log       hclog.Logger
 	scheduler *lockScheduler
@@ -94,7 +96,10 @@ func open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool
 	}
 	p := &Pool{
 		n: n, name: name, keys: keyspaceOf(name), home: n.Shard(name), shards: countShards(n),
-		log: n.Logger().With("pool", name), done: make(chan struct{}),
+		log: n.Logger().With("pool", name), done: make(chan struct{}), keeper: newKeeper(n, name),
+	}
+	if _, err := p.keeper.Observe(ctx, v.listedDefinition, v.revision); err != nil {
+		return nil, err
 	}
 	p.scheduler = newLockScheduler(p.shards)
 	p.view.Store(v)
@@ -110,6 +115,7 @@ func open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool
 	go func() { // Stops at Close, which waits for it, or with the node.
 		defer close(p.done)
 		defer handles.Remove(name, p)
+		defer p.keeper.Register()()
 		p.stop(p.follow(p.life))
 	}()
 	return p, nil

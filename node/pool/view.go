@@ -21,6 +21,8 @@ type view struct {
 	definition
 	revision node.Revision
 	workers  map[string]registration // by node UUID
+	// listedDefinition is the definition's record in the listing with which the view began.
+	listedDefinition node.Record
 
 	table assign.Table // empty until there is a plan; shorter than Partitions early in a doubling
 	steps []uint64     // numbers of the stored steps, in order
@@ -32,6 +34,15 @@ type view struct {
 
 // readView reads a pool's records from the owner of their shard.
 func readView(ctx context.Context, n *node.Node, name string) (*view, error) {
+	v, err := listView(ctx, n, name)
+	if err == nil && v.Initial == 0 {
+		return nil, errNoPool
+	}
+	return v, err
+}
+
+// listView is like readView, but the view has a zero definition if there is no such pool.
+func listView(ctx context.Context, n *node.Node, name string) (*view, error) {
 	keys := keyspaceOf(name)
 	listing, err := n.Shard(name).List(ctx, string(keys), nil)
 	if err != nil {
@@ -45,9 +56,9 @@ func readView(ctx context.Context, n *node.Node, name string) (*view, error) {
 		if err != nil {
 			return nil, err
 		}
-	}
-	if v.Initial == 0 {
-		return nil, fmt.Errorf("%w: there is no such pool", node.ErrNotFound)
+		if record.Key == keys.key(definitionKey) {
+			v.listedDefinition = record
+		}
 	}
 	return v, nil
 }
@@ -80,7 +91,7 @@ func (p *Pool) follow(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case base.IsOutage(err), errors.Is(err, node.ErrCompacted):
+		case base.IsOutage(err), errors.Is(err, node.ErrOverloaded), errors.Is(err, node.ErrCompacted):
 			syncx.Sleep(ctx, retryInterval)
 		case err != nil:
 			return err
@@ -111,6 +122,11 @@ func (p *Pool) watch(ctx context.Context) error {
 	}()
 	for event := range events {
 		key := event.Record.Key[len(p.keys):]
+		if key == definitionKey {
+			if _, err := p.keeper.ObserveEvent(ctx, event); err != nil {
+				return err
+			}
+		}
 		if event.Type == node.EventDelete {
 			next.delete(key)
 		} else if err := next.put(key, event.Record.Value); err != nil {
@@ -127,10 +143,7 @@ func (p *Pool) watch(ctx context.Context) error {
 
 // reread replaces a view that is older than the shard's history.
 func (p *Pool) reread(ctx context.Context) error {
-	v, err := readView(ctx, p.n, p.name)
-	if err == nil {
-		err = p.view.Load().checkSuccessor(v.definition)
-	}
+	v, err := p.readRestored(ctx)
 	if err == nil {
 		p.publish(v)
 	}

@@ -25,6 +25,7 @@ func (s *localSet) borrow(value []byte) {
 	if value == nil || err != nil {
 		return
 	}
+	s.keeper.Assume(value)
 	s.rt.Tasks.Go(func() { // Stops when the pool is open, or with the node.
 		p, err := s.poolOf(s.rt.Ctx, d)
 		s.placing.Lock()

@@ -46,6 +46,9 @@ func define(ctx context.Context, n *node.Node, name string, d taskstore.Definiti
 		record, err := taskstore.GetOrZero(read, n.Shard(keyspace.TaskSets), key)
 		cancel()
 		if err == nil && record.Mod == 0 {
+			err = definitions.Recall(ctx, n, n.Shard(keyspace.TaskSets), key)
+		}
+		if err == nil && record.Mod == 0 {
 			err = putUnless(ctx, n, storable(n, d, taskstore.Definition{}), node.KeyExists(key))
 		}
 		if !base.IsOutage(err) || ctx.Err() != nil {
@@ -124,6 +127,7 @@ func routeOf(n *node.Node, p *pool.Pool) call.Route {
 
 // followPlacement keeps s.placement equal to the stored definition, until the node stops.
 func (s *localSet) followPlacement() {
+	defer s.keeper.Register()()
 	for {
 		err := s.watchDefinition()
 		if !syncx.Sleep(s.rt.Ctx, retryInterval) {
@@ -140,7 +144,7 @@ func (s *localSet) watchDefinition() error {
 	ctx, cancel := context.WithCancelCause(s.rt.Ctx)
 	defer cancel(nil)
 	key := keyspace.TaskSets + s.name
-	for e, err := range s.n.Shard(keyspace.TaskSets).Watch(ctx, key, &node.WatchOptions{Initial: true, Relist: true}) {
+	for e, err := range s.keeper.Watch(ctx, key) {
 		if err != nil {
 			return err
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/printable"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/definitions"
 	"github.com/oarlock/oarlock/node/internal/taskstore"
 	"github.com/oarlock/oarlock/node/pool"
 )
@@ -40,6 +41,7 @@ type localSet struct {
 	prefix    string // of the tasks' records
 	shards    int
 	store     *taskstore.Store
+	keeper    *definitions.Keeper
 	nodeTasks *bridge.Tasks
 
 	placement atomic.Pointer[placement] // nil until it is known
@@ -85,6 +87,7 @@ func openLocal(n *node.Node, name string) *localSet {
 		n: n, rt: bridge.Of(n).Runtime, log: n.Logger().With("set", name),
 		name: name, prefix: keyspace.Tasks(name), shards: countShards(n),
 		store: taskstore.New(n, name), nodeTasks: bridge.TasksOf(n),
+		keeper: &definitions.Keeper{Node: n, Shard: n.Shard(keyspace.TaskSets), Key: keyspace.TaskSets + name},
 	}
 	s := bridge.NamedOf[localSet](n).Add(name, fresh)
 	if s == fresh {

@@ -224,8 +224,8 @@ func featureMutants() []mutant {
 		to:   "part.drain(); s.unlock(lock)",
 	}, {
 		name: "pool-half-ignores-whole", pkg: "node/pool", run: "slow-pool", check: splits,
-		from: "err = s.awaitAncestors(ctx, older)",
-		to:   "_ = older",
+		from: "err = s.awaitAncestors(ctx, prepared)",
+		to:   "_ = prepared",
 	}, {
 		name: "entity-write-unguarded", pkg: "node/entity", run: "deposed-entity", check: entitySums,
 		from: "shard.Guarded(h)",

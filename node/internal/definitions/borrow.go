@@ -1,6 +1,3 @@
-// Package definitions lets a new node borrow the definition of a task set or an entity kind from another
-// node. One shard stores all such definitions. While that shard is stopped, the new node can thus still
-// serve the keys of the other shards.
 package definitions
 
 import (
