@@ -3,7 +3,7 @@ version: "2"
 run:
   timeout: 12m
   tests: true
-  build-tags: [nightly]
+  build-tags: [integration, nightly]
 
 linters:
   default: none

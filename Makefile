@@ -13,24 +13,25 @@ BENCHSTAT = v0.0.0-20260908200009-22c9c6c9d4da
 
 .PHONY: test race lint generate bench bench-compare bench-results chaos-short chaos-lasting mutants nightly repeat fuzz ci
 
-test: ## everything but the long runs, about 7 minutes
-	$(GO) test ./...
-	$(GO) -C node/fence/sqltest test ./...
+test: ## the quick tests and the integration tests of every module
+	@set -e; for module in $$(git ls-files go.mod '*/go.mod' | xargs -n 1 dirname | sort); do \
+		$(GO) -C $$module test -tags integration ./...; \
+	done
 
 race: ## the library under the race detector, about 20 minutes
 	.ci/race all
-	$(GO) -C node/fence/sqltest test -race ./...
+	$(GO) -C node/fence/sqltest test -tags integration -race ./...
 
 lint: ## gofmt, vet and, where .ci/run has built it, golangci-lint
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt:"; echo "$$out"; exit 1; fi
-	$(GO) vet ./...
+	$(GO) vet -tags integration,nightly ./...
 	@for l in .ci/tools/golangci-lint-*; do if [ -x "$$l" ]; then "$$l" run ./...; fi; done
 
 generate: ## the generated files, which are committed
 	$(GO) generate ./...
 
 bench: ## the Go benchmarks of every package
-	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem $(PKGS)
+	$(GO) test -tags integration -run '^$$' -bench '$(BENCH)' -benchmem $(PKGS)
 
 bench-compare: ## benchstat of commit OLD and this tree, COUNT rounds; filter with BENCH and PKGS
 	@test -n "$(OLD)" || { echo "give OLD=REVISION"; exit 2; }
@@ -38,8 +39,8 @@ bench-compare: ## benchstat of commit OLD and this tree, COUNT rounds; filter wi
 	trap 'git worktree remove --force "$$dir/tree" || true; rm -rf "$$dir"' EXIT; trap 'exit 1' INT TERM; \
 	git worktree add -q --detach "$$dir/tree" "$(OLD)"; \
 	for i in $$(seq $(COUNT)); do \
-		(cd "$$dir/tree" && $(GO) test -run '^$$' -bench '$(BENCH)' -benchmem $(PKGS)) >>"$$dir/old.txt"; \
-		$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem $(PKGS) >>"$$dir/new.txt"; \
+		(cd "$$dir/tree" && $(GO) test -tags integration -run '^$$' -bench '$(BENCH)' -benchmem $(PKGS)) >>"$$dir/old.txt"; \
+		$(GO) test -tags integration -run '^$$' -bench '$(BENCH)' -benchmem $(PKGS) >>"$$dir/new.txt"; \
 	done; \
 	$(GO) run golang.org/x/perf/cmd/benchstat@$(BENCHSTAT) "old=$$dir/old.txt" "new=$$dir/new.txt"
 
@@ -66,8 +67,8 @@ repeat: ## the whole suite RUNS times in a row, about 7 minutes each
 
 fuzz: ## each fuzz target for FUZZTIME
 	@set -e; for p in $$($(GO) list ./...); do \
-		for f in $$($(GO) test -list '^Fuzz' $$p | grep '^Fuzz' || true); do \
-			echo "$$p $$f"; $(GO) test -run '^$$' -fuzz "^$$f\$$" -fuzztime $(FUZZTIME) $$p; \
+		for f in $$($(GO) test -tags integration -list '^Fuzz' $$p | grep '^Fuzz' || true); do \
+			echo "$$p $$f"; $(GO) test -tags integration -run '^$$' -fuzz "^$$f\$$" -fuzztime $(FUZZTIME) $$p; \
 		done; \
 	done
 

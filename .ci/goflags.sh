@@ -3,6 +3,8 @@
 # Compiling takes much of a cold run. It is a quarter cheaper without debug information and with
 # fewer garbage collections. go test need not repeat the checks of go vet, which .ci/run runs first.
 # With -trimpath, copies of the tree in other directories are not compiled again.
+#
+# The tag adds the slow tests to every go test, so that a package with both kinds is built only once.
 roomy='env GOGC=400 GOMEMLIMIT=4GiB'
-GOFLAGS="$(go env GOFLAGS) -trimpath -gcflags=all=-dwarf=false -ldflags=-w -vet=off '-toolexec=$roomy'"
+GOFLAGS="$(go env GOFLAGS) -tags=integration -trimpath -gcflags=all=-dwarf=false -ldflags=-w -vet=off '-toolexec=$roomy'"
 export GOFLAGS

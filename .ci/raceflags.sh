@@ -10,4 +10,4 @@
 # packages. Debug information is omitted because it is not needed.
 pebble=github.com/cockroachdb/pebble/v2
 lean='-dwarf=false -d=checkptr=0'
-race_flags=(-race "-gcflags=all=$lean" "-gcflags=$pebble/...=$lean -race=false" "-gcflags=$pebble=$lean" "-gcflags=$pebble/vfs=$lean" "-gcflags=$pebble/sstable/block=$lean")
+race_flags=(-race -tags=integration "-gcflags=all=$lean" "-gcflags=$pebble/...=$lean -race=false" "-gcflags=$pebble=$lean" "-gcflags=$pebble/vfs=$lean" "-gcflags=$pebble/sstable/block=$lean")
