@@ -44,13 +44,4 @@ func (a *App) Addr() net.Addr { return a.work.listener.Addr() }
 //
 // The context of fn ends after the last HTTP request, and the node stays open until fn has returned.
 // Go may be called from any goroutine. Once that context has ended, Go does not run fn.
-func (a *App) Go(fn func(context.Context) error) {
-	w := a.work
-	w.goroutines.Go(func() { // Stops when w.ctx ends.
-		select {
-		case <-w.started.Done():
-			w.instance.Fail(fn(w.ctx))
-		case <-w.ctx.Done():
-		}
-	})
-}
+func (a *App) Go(fn func(context.Context) error) { a.work.service.Go(fn) }

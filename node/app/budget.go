@@ -7,6 +7,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/service"
 )
 
 const (
@@ -28,25 +29,53 @@ type budget struct {
 	moves bool          // the node's replicas must move before it stops
 }
 
-// budget returns the budget that the flags and the node's configuration select.
-func (f *flags) budget(c node.Config) (budget, error) {
+// chosen says which times of a budget the user has set. The other times are defaults, and adapt.
+type chosen struct{ total, delay, drain bool }
+
+// newBudget returns false if the chosen delay does not fit.
+func newBudget(c node.Config, total, delay time.Duration, set chosen) (_ budget, ok bool) {
 	b := budget{
-		total: f.ShutdownTimeout,
-		delay: f.delay,
+		total: total,
+		delay: delay,
 		drain: cmp.Or(c.DrainTimeout, base.DefaultDrainTimeout),
 		moves: c.Ephemeral && !c.NoReplicas,
 	}
 	switch {
-	case f.Given("shutdown-timeout"):
-	case f.Given("drain-timeout"):
+	case set.total:
+	case set.drain:
 		b.total = max(b.total, b.needed(), 2*b.delay)
 	default:
 		b.total = max(b.total, min(b.needed(), maxDefaultTotal))
 	}
-	if f.Given("shutdown-delay") && (b.delay < 0 || b.delay > b.total/2) {
-		return b, fmt.Errorf("--shutdown-delay %v: give 0s to half of --shutdown-timeout, which is %v", b.delay, b.total)
+	if set.delay && (b.delay < 0 || b.delay > b.total/2) {
+		return b, false
 	}
 	b.delay = min(b.delay, b.total/2)
+	return b, true
+}
+
+// budget returns the budget that the flags and the node's configuration select.
+func (f *flags) budget(c node.Config) (budget, error) {
+	set := chosen{total: f.Given("shutdown-timeout"), delay: f.Given("shutdown-delay"), drain: f.Given("drain-timeout")}
+	b, ok := newBudget(c, f.ShutdownTimeout, f.delay, set)
+	if !ok {
+		return b, fmt.Errorf("--shutdown-delay %v: give 0s to half of --shutdown-timeout, which is %v", b.delay, b.total)
+	}
+	return b, nil
+}
+
+// budget returns the budget that the options and the node's configuration select.
+func (o *ServiceOptions) budget(c node.Config) (budget, error) {
+	if o.ShutdownTimeout < 0 {
+		return budget{}, fmt.Errorf("%w: ShutdownTimeout = %v: give 0 or more", node.ErrInvalid, o.ShutdownTimeout)
+	}
+	total := cmp.Or(o.ShutdownTimeout, service.DefaultShutdownTimeout)
+	delay := max(cmp.Or(o.ShutdownDelay, defaultDelay), 0)
+	set := chosen{total: o.ShutdownTimeout != 0, delay: o.ShutdownDelay != 0, drain: c.DrainTimeout != 0}
+	b, ok := newBudget(c, total, delay, set)
+	if !ok {
+		return b, fmt.Errorf("%w: ShutdownDelay = %v: give at most half of ShutdownTimeout, which is %v", node.ErrInvalid, b.delay, b.total)
+	}
 	return b, nil
 }
 

@@ -1,5 +1,12 @@
-// Package app is the main function of a service that embeds a node. It reads the settings, opens the
-// node, serves HTTP, and shuts down in an order that lets requests finish.
+// Package app runs a node inside a service. It opens the node, serves HTTP, and shuts down in an order
+// that lets requests finish.
+//
+// # An existing program
+//
+// A program that has its own main function calls [Open] with its HTTP server, and then [Service.Run]. It
+// keeps its flags, signals, logger, router and listeners. [AddFlags] adds the node's settings to its flags.
+//
+// # A new program
 //
 // A program passes [Main] a function that registers its handlers and starts its work. The program
 // then has the flags and environment variables of oarlock serve, and these:
@@ -18,7 +25,8 @@
 //
 // SIGTERM, SIGHUP, Ctrl-C or an error of [App.Go] begins these steps. They share
 // --shutdown-timeout, whose default grows with --drain-timeout, and the last step has a reserve. A
-// second SIGTERM or Ctrl-C ends the process at once.
+// second SIGTERM or Ctrl-C ends the process at once. [Service.Run] takes the same steps when its
+// context ends.
 //
 //  1. /readyz fails, and responses ask clients to close their connections. Everything keeps working
 //     for --shutdown-delay.

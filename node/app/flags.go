@@ -21,6 +21,8 @@ const (
 	defaultHTTP  = "127.0.0.1:8080"
 	defaultDelay = 5 * time.Second
 	devListen    = "127.0.0.1:8401"
+
+	devDelayUsage = "; 0s with --dev"
 )
 
 // flags are the flags of oarlock serve, and those of this package.
@@ -35,7 +37,7 @@ type flags struct {
 func newFlags() *flags {
 	f := &flags{Flags: service.NewFlags()}
 	f.Set.StringVar(&f.http, "http", "", "serve the service's requests at `HOST:PORT` (default "+defaultHTTP+")")
-	f.Set.DurationVar(&f.delay, "shutdown-delay", defaultDelay, "how long to keep serving after /readyz begins to fail; 0s with --dev")
+	f.Set.DurationVar(&f.delay, "shutdown-delay", defaultDelay, "how long to keep serving after /readyz begins to fail"+devDelayUsage)
 	f.Set.DurationVar(&f.Config.DrainTimeout, "drain-timeout", 0, "how long requests may take when their work moves; tasks then get another half of this time (default 10s)")
 	f.Set.Lookup("shutdown-timeout").Usage += "; the default grows with --drain-timeout"
 	f.Set.Var(&f.paused, "pause-tasks", "never run these tasks in this process, as `SET/KEY,...`; needs no quorum")
@@ -95,4 +97,8 @@ func (f *flags) applyDev(s *service.Service) (cleanUp func(), err error) {
 func (f *flags) logger(w io.Writer) *slog.Logger {
 	// The levels of both packages are evenly spaced, and "off" follows the highest.
 	return f.Slog(w, slog.Level(f.LogLevel()-hclog.Info)*(slog.LevelWarn-slog.LevelInfo))
+}
+
+func processInput() *settings.Input {
+	return &settings.Input{Stdin: func() (io.Reader, error) { return os.Stdin, nil }}
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/oarlock/oarlock/node/cli"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
 	"github.com/oarlock/oarlock/node/internal/service"
-	"github.com/oarlock/oarlock/node/internal/service/settings"
 )
 
 // Options configures [MainWith] and [Run]. A nil pointer selects the defaults.
@@ -136,16 +135,14 @@ func (o *Options) runService(ctx context.Context, args []string, setup SetupFunc
 	}
 	defer listener.Close()
 	s.ShutdownDelay = budget.delay
-	s.Work = &work{setup: setup, log: o.Logger, listener: listener, budget: budget, paused: f.paused}
+	w := &work{setup: setup, log: o.Logger, listener: listener, budget: budget, paused: f.paused}
+	s.Work = w.run
 	return s.Run(ctx)
 }
 
 // configure reads the settings, and completes o.Logger.
 func (o *Options) configure(f *flags) (_ *service.Service, err error) {
-	s := &service.Service{
-		Flags: f.Flags, Audit: o.Logger, Metrics: prometheus.DefaultGatherer,
-		Input: &settings.Input{Stdin: func() (io.Reader, error) { return os.Stdin, nil }},
-	}
+	s := &service.Service{Flags: f.Flags, Audit: o.Logger, Metrics: prometheus.DefaultGatherer, Input: processInput()}
 	s.Config, err = f.Load(s.Input)
 	if err != nil {
 		return nil, err

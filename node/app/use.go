@@ -21,7 +21,7 @@ import (
 // A wrapper of Server.Handler runs before the middleware. What the wrapper answers itself, or passes to
 // another handler than Mux, is no route of Mux.
 func (a *App) Use(middleware func(http.Handler) http.Handler) {
-	if a.work.server != nil {
+	if a.work.service.server != nil {
 		panic("app: Use was called after the set-up")
 	}
 	a.work.middleware = append(a.work.middleware, node.AfterForward(middleware))

@@ -6,22 +6,22 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	stdlog "log"
 	"net"
 	"net/http"
 	"net/url"
 	"regexp"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/service/settings"
-	"github.com/oarlock/oarlock/node/metrics"
 	"github.com/oarlock/oarlock/transport/secure"
 )
 
@@ -38,7 +38,7 @@ type adminServer struct {
 func (s *Service) listenAdmin() (_ *adminServer, err error) {
 	o, log := s.Flags, s.Config.Logger
 	w := &adminServer{admin: admin.Options{Audit: s.Audit}}
-	w.admin.Authorize, err = o.authorizer(s.Input)
+	w.admin.Authorize, err = o.Authorizer(s.Input)
 	if err != nil {
 		return nil, o.Fatal(err)
 	}
@@ -106,8 +106,8 @@ func DefaultListen(bind string) string {
 	return net.JoinHostPort(host, strconv.Itoa(number))
 }
 
-// authorizer returns nil if there is no admin token.
-func (o *Flags) authorizer(in *settings.Input) (admin.Authorizer, error) {
+// Authorizer returns nil if there is no admin token.
+func (o *Flags) Authorizer(in *settings.Input) (admin.Authorizer, error) {
 	switch token, err := in.ReadToken(o.tokenFile); {
 	case err != nil:
 		return nil, fmt.Errorf("read the admin token: %w", err)
@@ -140,21 +140,29 @@ func (o *Flags) httpsConfig() (*tls.Config, error) {
 func NewServer(n *node.Node, h http.Handler) *http.Server {
 	return &http.Server{
 		Handler: h, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
-		ErrorLog: n.Logger().StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}),
+		ErrorLog: stdlog.New(serverLog{n.Logger()}, "", 0),
 	}
 }
 
+// A serverLog receives the messages of net/http. Most are about faults of clients, and are warnings.
+type serverLog struct{ log hclog.Logger }
+
+func (l serverLog) Write(p []byte) (int, error) {
+	message := strings.TrimSpace(string(p))
+	_, text, _ := strings.Cut(message, ": ") // The text follows "http" or "http2".
+	if strings.HasPrefix(text, "panic serving") {
+		l.log.Error(message)
+	} else {
+		l.log.Warn(message)
+	}
+	return len(p), nil
+}
+
 // serve serves the node until stop is called. A failure of the listener stops the service.
-func (w *adminServer) serve(i *Instance, further prometheus.Gatherer) (stop func()) {
-	n := i.Node
-	collector := metrics.New(n, nil)
-	mux := http.NewServeMux()
-	mux.Handle("/livez", i.probes)
-	mux.Handle("/startupz", i.probes)
-	mux.HandleFunc("/readyz", i.ServeReady)
-	mux.Handle("/metrics", metricsHandler(collector, further, n.Logger()))
-	mux.Handle("/", admin.Handler(n, &w.admin))
-	server := NewServer(n, mux)
+func (w *adminServer) serve(i *Instance) (stop func()) {
+	mux := http.NewServeMux() // It redirects paths that are not clean.
+	mux.Handle("/", i)
+	server := NewServer(i.Node, mux)
 	server.BaseContext = func(net.Listener) context.Context {
 		return context.WithValue(context.Background(), bridge.ConfiguredByFlags{}, true)
 	}
@@ -166,6 +174,5 @@ func (w *adminServer) serve(i *Instance, further prometheus.Gatherer) (stop func
 		_ = server.Shutdown(ctx) // The node is closed, so requests only have their answers to send.
 		server.Close()
 		serving.Wait()
-		collector.Close()
 	}
 }

@@ -12,6 +12,9 @@ import (
 	"github.com/oarlock/oarlock/node/internal/service/settings"
 )
 
+// DefaultShutdownTimeout is the default of --shutdown-timeout.
+const DefaultShutdownTimeout = 25 * time.Second
+
 // Flags are the flags of a service. Each has an environment variable.
 type Flags struct {
 	settings.Join
@@ -53,7 +56,7 @@ func NewFlags() *Flags {
 	f.DurationVar(&c.OwnerLease, "owner-lease", 0, "lease of a shard's owner (default 0.8 election timeouts)")
 	f.DurationVar(&c.ReplaceAfter, "replace-after", 0, "rebuild the replicas of a node that is absent this long (default 5m)")
 	f.DurationVar(&c.StallTimeout, "stall-timeout", 0, "how long the disk may hang (default 5s)")
-	f.DurationVar(&o.ShutdownTimeout, "shutdown-timeout", 25*time.Second, "limit of the graceful shutdown")
+	f.DurationVar(&o.ShutdownTimeout, "shutdown-timeout", DefaultShutdownTimeout, "limit of the graceful shutdown")
 	f.Uint8Var(&o.fatalCode, "fatal-exit-code", 1, "exit with `CODE` if a restart cannot help: a setting is wrong, the directory is damaged or copied, or the node was removed")
 	f.StringVar(&o.listen, "listen", "", "serve the probes, metrics and admin API at `HOST:PORT` (default loopback, at the cluster port plus 1000)")
 	f.StringVar(&o.certFile, "listen-cert-file", "", "serve HTTPS with the certificate in `FILE`")
@@ -63,8 +66,8 @@ func NewFlags() *Flags {
 	return o
 }
 
-// check finds the mistakes that node.Open cannot.
-func (o *Flags) check() error {
+// Check finds the mistakes that node.Open cannot.
+func (o *Flags) Check() error {
 	if o.ShutdownTimeout <= 0 {
 		return fmt.Errorf("--shutdown-timeout %v: give a positive duration", o.ShutdownTimeout)
 	}

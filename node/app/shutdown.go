@@ -1,0 +1,68 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
+)
+
+// stopWork runs the steps that precede the shutdown of the node. ctx must have a deadline.
+func (s *Service) stopWork(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, timeLeft(ctx)-s.budget.reserve())
+	defer cancel()
+	s.awaitLoadBalancer(ctx)
+	err := s.handOver(ctx)
+	s.finishRequests(ctx)
+	return errors.Join(err, s.endGoroutines(ctx))
+}
+
+func timeLeft(ctx context.Context) time.Duration {
+	deadline, _ := ctx.Deadline()
+	return time.Until(deadline)
+}
+
+func (s *Service) awaitLoadBalancer(ctx context.Context) {
+	if s.serving && s.budget.delay > 0 {
+		s.Node.Logger().Info("waiting for the load balancer", "delay", s.budget.delay)
+		syncx.SleepOrWake(ctx, s.Node.Done(), s.budget.delay)
+	}
+}
+
+func (s *Service) handOver(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, s.budget.forHandOver(timeLeft(ctx)))
+	defer cancel()
+	return s.Node.HandOver(ctx)
+}
+
+func (s *Service) finishRequests(ctx context.Context) {
+	if !s.serving {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.budget.forRequests(timeLeft(ctx)))
+	defer cancel()
+	if err := s.server.Shutdown(ctx); err != nil {
+		s.Node.Logger().Warn("closing HTTP requests that have not finished in time", "err", err)
+		s.server.Close()
+	}
+	hijacked := bridge.Of(s.Node).Forwards.Requests
+	hijacked.Stop()
+	hijacked.Wait(ctx)
+}
+
+func (s *Service) endGoroutines(ctx context.Context) error {
+	s.cancel()
+	ended := make(chan struct{})
+	go func() { // Stops with the user's goroutines.
+		defer close(ended)
+		s.goroutines.Close()
+	}()
+	select {
+	case <-ended:
+		return nil
+	case <-ctx.Done():
+		return errors.New("a function of Go has not returned in time after its context ended")
+	}
+}
