@@ -251,8 +251,11 @@ var features = map[string][]string{
 	"node/limit":     {"bridge", "client/gcra", "client/ratelimit"},
 	"node/metrics":   {"bridge", "base/printable", "client/forward/hop"},
 	"node/nodetest":  {"storage/datadir", "env"}, // Package env has the tests' inspector.
-	"node/pool":      {"definitions", "base", "bridge", "client/call", "client/router", "cluster/assign", "base/syncx"},
-	"node/task":      {"taskstore", "definitions", "base", "bridge", "client/call", "client/forward/inflight", "cluster/assign", "base/codec", "base/hold", "base/keyspace", "base/printable", "base/syncx"},
+	"node/pool":      {"roster", "definitions", "base", "bridge", "client/call", "client/router", "cluster/assign", "base/syncx"},
+	"node/task":      {"roster", "taskstore", "definitions", "base", "bridge", "client/call", "client/forward/inflight", "cluster/assign", "base/codec", "base/hold", "base/keyspace", "base/printable", "base/syncx"},
+
+	// This is what task and pool share.
+	"node/internal/roster": {"bridge", "base/syncx", "cluster/assign"},
 
 	// This is what task and admin share.
 	"node/internal/taskstore": {"base", "bridge", "base/keyspace"},

@@ -242,7 +242,7 @@ func (s *slot) queue(ctx context.Context, id partitionID, lock lockFunc, queued 
 // leaves when it sees the new plan. If it is partitioned from the plan's shard, it never does.
 func (s *slot) askToLeave(ctx context.Context, id partitionID) {
 	for asked := node.Token(0); syncx.Sleep(ctx, bridge.Allow(s.n, revokeAfter)); {
-		if !s.member.current() {
+		if !s.member.Current() {
 			continue
 		}
 		info, err := s.inspect(ctx, id)

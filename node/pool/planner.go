@@ -30,15 +30,6 @@ const (
 // errOutranked makes a worker pass the planner on, because it would plan slowly or stop soon.
 var errOutranked = errors.New("another worker is better suited to plan")
 
-// campaign runs the planner whenever this worker leads, until ctx ends or the pool is closed. A
-// closed pool's view no longer changes, so its planner would freeze the plan for all workers.
-func (w *worker) campaign(ctx context.Context, session *node.Session) {
-	ctx, cancel := w.bind(ctx)
-	defer cancel(nil)
-	err := w.home.In(session).Lead(ctx, w.keys.key(plannerElection), w.plan)
-	w.log.Debug("the worker no longer campaigns for the planner", "err", err)
-}
-
 // plan revises the plan after each change of the pool or its workers' tiers, and after each round of
 // load reports.
 func (w *worker) plan(ctx context.Context, lead *node.Leadership) error {

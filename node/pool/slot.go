@@ -74,7 +74,7 @@ func (w *worker) startSlot(ctx context.Context, id partitionID, slots *sync.Wait
 func (s *slot) run(ctx, assigned context.Context) {
 	wait, _ := s.scheduler.untilTurn(s.n.ID(), s.shard.ID())
 	syncx.Sleep(assigned, wait)
-	for s.member.await(assigned) {
+	for s.member.Await(assigned) {
 		lock, err := s.acquire(assigned)
 		if err == nil {
 			err = s.hold(ctx, assigned, lock)

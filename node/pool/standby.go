@@ -21,7 +21,7 @@ func (w *worker) expectedTable(v *view) (table assign.Table, gossiped <-chan str
 	}
 	parts := bridge.Of(w.n)
 	gossiped = parts.Gossip.Changed()
-	if parts.Runtime.Timing().Slack == 0 || !w.member.current() {
+	if parts.Runtime.Timing().Slack == 0 || !w.member.Current() {
 		return v.table, gossiped
 	}
 	failed := map[string]bool{}

@@ -103,6 +103,7 @@ func (w *worker) add(t *task) bool {
 		w.running.setLimit(t.opts.Max)
 		w.opts.Store(t.opts)
 		w.optsChanged.Notify()
+		w.member.Refresh()
 	}
 	for _, part := range w.held.Range {
 		w.startCallback(t, part.(*Partition))

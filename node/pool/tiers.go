@@ -12,6 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/assign"
+	"github.com/oarlock/oarlock/node/internal/roster"
 )
 
 // tierInterval is the least time between two looks of the planner at the tiers.
@@ -19,13 +20,7 @@ const tierInterval = time.Second
 
 // tiers returns the tier of each worker by its UUID; see assign.Tiers.
 func (v *view) tiers(members iter.Seq[node.Member]) map[string]int {
-	conditions := map[string]assign.Condition{}
-	for m := range members {
-		if _, works := v.workers[m.ID]; works {
-			conditions[m.ID] = assign.Condition{Draining: m.Draining, Unfit: string(m.Unfit)}
-		}
-	}
-	return assign.Tiers(conditions, len(v.workers))
+	return roster.Tiers(members, v.workers)
 }
 
 // watchTiers fires tiersChanged whenever the tiers may have changed, until ctx ends.

@@ -13,6 +13,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/roster"
 )
 
 // courtesy limits each wait that only makes a handover smoother: for the next holder to queue, and
@@ -33,7 +34,7 @@ type worker struct {
 	opts        atomic.Pointer[OwnOptions]
 	optsChanged syncx.Notifier
 
-	member      membership
+	member      roster.Membership
 	shardStates []shardState // by shard
 	running     limiter      // applies OwnOptions.Max to the held partitions
 	loads       loadTable
@@ -74,7 +75,7 @@ func (w *worker) start() error {
 	} else if err != nil {
 		return err
 	}
-	unhook, err := w.hook()
+	unhook, err := roster.StopHooks{HandOver: w.handOver, Shutdown: w.shutdown, CheckDrained: w.checkDrained}.Install(w.n)
 	if err != nil {
 		stopAnswering()
 		return err
@@ -91,20 +92,18 @@ func (w *worker) start() error {
 }
 
 func (w *worker) run(ctx context.Context) {
-	defer w.n.AddDrainCheck(w.checkDrained)()
 	defer bridge.Of(w.n).Pace.JoinPool(w.name, func() []string { return slices.Collect(maps.Keys(w.view.Load().workers)) })()
 
 	// A worker that is leaving stays registered, and may plan, until its partitions are released.
 	staying, leave := context.WithCancel(context.WithoutCancel(ctx))
-	departing := make(chan struct{})
 	var registrar sync.WaitGroup
-	registrar.Go(func() { w.register(staying, departing) }) // Stops when leave is called.
+	registrar.Go(func() { w.registrar().Run(staying) }) // Stops when leave is called.
 	defer registrar.Wait()
 	defer leave()
 
 	var slots sync.WaitGroup
 	defer slots.Wait()
-	defer close(departing)
+	defer w.member.BeginLeaving()
 	w.followPlan(ctx, &slots)
 }
 
@@ -157,32 +156,9 @@ func (w *worker) awaitPlan(ctx context.Context, last *view, gossiped <-chan stru
 	return false
 }
 
-// hook makes the worker leave when its node stops, until unhook is called.
-func (w *worker) hook() (unhook func(), err error) {
-	removeShutdown, err := w.n.OnShutdown(w.shutdown)
-	if err != nil {
-		return nil, err
-	}
-	removeHandOver, err := bridge.OnHandOver(w.n, w.handOver)
-	if err != nil {
-		removeShutdown()
-		return nil, err
-	}
-	return func() {
-		removeHandOver()
-		removeShutdown()
-	}, nil
-}
-
 // handOver leaves the pool if another worker stays. Otherwise this worker serves until Node.Shutdown.
 func (w *worker) handOver(ctx context.Context) error {
-	var active []string
-	for id, r := range w.view.Load().workers {
-		if r.State == WorkerActive {
-			active = append(active, id)
-		}
-	}
-	if !bridge.Departure(w.n).AnyStays(ctx, active) {
+	if !roster.AnyStays(ctx, w.n, w.view.Load().workers, registration.active) {
 		return nil
 	}
 	return w.shutdown(ctx)

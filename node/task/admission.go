@@ -148,7 +148,7 @@ func (h *holder) supervisorOf(key string) (_ *supervisor, changed <-chan struct{
 		h.reconcileLocked(key)
 	}
 	switch record := h.recordLocked(key); {
-	case h.active.Err() != nil, h.runner.isAssignedElsewhere(key):
+	case h.active.Err() != nil, h.runner.placer.locate(key) == elsewhere:
 		return nil, nil, errMoved
 	case record.Value == nil && !h.runner.runsOnDemand(key):
 		return nil, nil, errNoTask
@@ -165,7 +165,7 @@ func (h *holder) supervisorOf(key string) (_ *supervisor, changed <-chan struct{
 }
 
 func (r *runner) runsOnDemand(key string) bool {
-	return r.opts.OnDemand && r.worker == nil && taskstore.CheckKey(key) == nil
+	return r.opts.OnDemand && r.placer.traits().onDemand && taskstore.CheckKey(key) == nil
 }
 
 // admit admits a request, which must call leave on the run. It returns a nil run if the request has

@@ -30,12 +30,12 @@
 // This section is for readers of the source. Each of these types contains or starts the next:
 //
 //   - A localSet is what the handles of one set share on a node. It follows the stored placement.
-//   - A runner is a call of Run under one placement. It gets shards from Own, or partitions from a pool.
-//     With PerKey, its worker follows a plan instead, and may lead the planner.
+//   - A runner is a call of Run under one placement. Its placer gets shards from Own, or partitions from
+//     a pool. With PerKey, the placer is a worker, which follows a plan and may lead the planner.
 //   - A mirror is the runner's copy of the set's records in one shard. It holds the shard's gate, a lock
 //     that keeps two placements apart. Its buckets divide the records by partition.
 //   - A holder runs the keys of one ownership or partition, or with PerKey this node's keys of one shard.
-//     Its epochs give the runs their tokens.
+//     Its token lock gives the runs their tokens.
 //   - A supervisor runs one key with one value, again after each failure.
 //   - A run is one call of the task's function, with its goroutines and requests. A Task is its handle.
 //

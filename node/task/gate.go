@@ -30,11 +30,7 @@ type gate struct {
 }
 
 func (r *runner) gateOf(shard *node.Shard) gate {
-	g := gate{shard, keyspace.TaskGates + r.name, nameOf(r.pool)}
-	if r.worker != nil {
-		g.placement = perKeyPlacement
-	}
-	return g
+	return gate{shard, keyspace.TaskGates + r.name, r.placer.traits().gate}
 }
 
 // enter waits until no task of the shard runs under another placement, and returns the shared lock

@@ -32,7 +32,7 @@ type holder struct {
 	runner *runner
 	mirror *mirror
 	bucket *bucket
-	epochs epochs
+	tokens tokenLock
 
 	values context.Context // has the values of Run's context, and never ends
 	active context.Context // ends when the tasks must stop, for whatever reason
@@ -69,14 +69,14 @@ func (m *mirror) runTasks(ctx context.Context, sc scope) error {
 
 	h.start()
 	h.runner.rerouted.Notify()
-	h.runner.keysChanged.Notify()
+	h.runner.holdersChanged.Notify()
 	<-active.Done()
 	h.stop()
 	h.runner.retainMirror(m)
 	h.runner.background.Go(func() { // Stops after the holder's last run.
 		h.supervising.Wait()
 		release()
-		unlock(h.epochs.current.Load())
+		unlock(h.tokens.current.Load())
 		h.runner.releaseMirror(m)
 	})
 	h.detach(needed)
@@ -86,22 +86,13 @@ func (m *mirror) runTasks(ctx context.Context, sc scope) error {
 	return cmp.Or(context.Cause(m.life), context.Cause(active))
 }
 
-// newHolder learns what the former holders have left. The hold is already granted, so those holders
-// can no longer lock a key.
-func (m *mirror) newHolder(ctx context.Context, sc scope) (_ *holder, err error) {
+func (m *mirror) newHolder(ctx context.Context, sc scope) (*holder, error) {
 	// The previous holder may have seen changes that this node has not.
 	if err := m.catchUp(ctx); err != nil {
 		return nil, err
 	}
 	h := &holder{scope: sc, runner: m.runner, mirror: m, values: base.InForeground(context.WithoutCancel(ctx)), supervisors: map[string]*supervisor{}}
-	if m.runner.worker != nil {
-		h.hold = m.gate
-		h.detached.Store(true)
-		return h, nil
-	}
-	h.epochs.renewals = syncx.NewSharedCall[node.Token]()
-	h.lockedKeys, err = m.lockedKeys(ctx, sc.keys)
-	return h, err
+	return h, m.runner.placer.initHolder(ctx, h)
 }
 
 // guarded returns a view whose operations are applied only before the next holder's grant.
@@ -185,7 +176,7 @@ func (h *holder) reconcileLocked(key string) {
 	switch {
 	case s == nil:
 		runnable := record.Value != nil && !record.Paused
-		if runnable && h.runner.isAssigned(key) && h.active.Err() == nil {
+		if runnable && h.runner.placer.locate(key) == here && h.active.Err() == nil {
 			h.superviseLocked(key, record.Value)
 		}
 	case record.Paused:
@@ -194,7 +185,7 @@ func (h *holder) reconcileLocked(key string) {
 		s.retire(ErrDeleted)
 	case !bytes.Equal(s.value, record.Value):
 		s.retire(ErrChanged)
-	case h.runner.isAssignedElsewhere(key):
+	case h.runner.placer.locate(key) == elsewhere:
 		s.retire(node.ErrHandedOver)
 	}
 }

@@ -21,7 +21,7 @@ import (
 //  4. The next holder lists the locks after its own grant. It starts a locked key once that lock is free.
 //
 // The shard's log orders step 1 before the next grant, so step 4 misses no lock. model_test.go checks
-// these rules together with those of the epochs.
+// these rules together with those of the token lock.
 
 const (
 	// promptStop is how long a handover waits for runs before it locks their keys.

@@ -7,28 +7,8 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
-	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/roster"
 )
-
-// hookIntoStops makes the worker give up its keys when its node stops, and makes a drain wait for
-// them.
-func (w *worker) hookIntoStops() (unhook func(), err error) {
-	removeShutdown, err := w.n.OnShutdown(w.shutdown)
-	if err != nil {
-		return nil, err
-	}
-	removeHandOver, err := bridge.OnHandOver(w.n, w.handOver)
-	if err != nil {
-		removeShutdown()
-		return nil, err
-	}
-	removeDrainCheck := w.n.AddDrainCheck(w.checkDrained)
-	return func() {
-		removeDrainCheck()
-		removeHandOver()
-		removeShutdown()
-	}, nil
-}
 
 // handOver leaves if another worker stays. Otherwise this worker serves until Node.Shutdown.
 func (w *worker) handOver(ctx context.Context) error {
@@ -50,18 +30,17 @@ func (w *worker) shutdown(ctx context.Context) error {
 // offerKeys waits until other workers have claimed this worker's keys, for as long as the deadline
 // of ctx allows. It returns false if no other worker stays.
 func (w *worker) offerKeys(ctx context.Context) bool {
-	w.leaving.Store(true)
-	w.plan.changed.Notify() // The registration is now outdated.
-	if !bridge.Departure(w.n).AnyStays(ctx, w.plan.staying()) {
+	w.member.BeginLeaving()
+	if !roster.AnyStays(ctx, w.n, w.plan.registrations(), registration.stays) {
 		return false
 	}
-	session := w.session.Load()
+	session := w.member.Session()
 	if session == nil {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(session.Context(ctx), w.claimTime(ctx))
 	defer cancel()
-	for len(w.plan.staying()) > 0 {
+	for w.plan.anyStays() {
 		changed := w.plan.changed.Next()
 		if w.plan.holds(w.hasNoKeysLocked) || !syncx.SleepOrWake(ctx, changed, retryInterval) {
 			return true

@@ -55,12 +55,9 @@ func (b *bucket) holderOf(key string) *holder {
 
 func newMirror(r *runner, shard *node.Shard) *mirror {
 	m := &mirror{
-		runner: r, shard: shard, groups: r.shards, closed: make(chan struct{}),
+		runner: r, shard: shard, groups: r.placer.traits().buckets, closed: make(chan struct{}),
 		buckets: map[int]*bucket{}, draining: map[*holder]struct{}{},
 		markerReads: syncx.NewSharedCall[node.Revision](), lockListings: syncx.NewSharedCall[[]string](),
-	}
-	if r.pool != nil {
-		m.groups = r.pool.InitialPartitions()
 	}
 	m.life, m.end = context.WithCancelCause(base.InBackground(context.Background()))
 	return m
@@ -99,6 +96,7 @@ func (m *mirror) watch(ctx context.Context) error {
 		}
 		if key := strings.TrimPrefix(e.Record.Key, m.runner.prefix); key != "" {
 			m.apply(key, taskstore.ParseRecord(value))
+			m.runner.placer.keyChanged(key)
 		} else if loaded && len(value) > 0 { // The marker names a key.
 			m.restart(string(value))
 		}
@@ -144,7 +142,6 @@ func (m *mirror) advance(revision node.Revision) {
 	m.revision = revision
 	m.advanced.Notify()
 	m.loaded.Fire()
-	m.runner.keysChanged.Notify()
 }
 
 func (m *mirror) bucketOfLocked(key string) *bucket { return m.bucketLocked(groupOf(key, m.groups)) }
@@ -183,7 +180,7 @@ func (m *mirror) catchUp(ctx context.Context) error {
 
 func (m *mirror) lastChange(ctx context.Context) (node.Revision, error) {
 	read := func() (node.Revision, error) { return m.runner.store.LastChange(ctx, m.shard) }
-	if m.runner.pool == nil && m.runner.worker == nil { // This node owns the shard, so the read is local.
+	if m.runner.placer.traits().ownsShards {
 		return read()
 	}
 	return m.markerReads.Do(ctx, read)

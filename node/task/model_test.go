@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// This file searches all interleavings of the rules in epoch.go, keylock.go and legacy.go, for one
+// This file searches all interleavings of the rules in tokenlock.go, keylock.go and legacy.go, for one
 // key. Each step is one entry or read of the key's shard. A hold or a lock can end at any time
 // without its node noticing, and a guarded write can be applied at any time after it was sent.
 
@@ -21,8 +21,8 @@ const (
 	stepIdle      modelStep = iota // has no hold
 	stepGranted                    // has yet to list the locks
 	stepWaiting                    // has found the key locked
-	stepRenewing                   // needs an epoch
-	stepReleasing                  // has yet to release the earlier epochs
+	stepRenewing                   // needs a grant of the token lock
+	stepReleasing                  // has yet to release the earlier grants
 	stepReady                      // may start a run
 	stepRunning
 	stepLocked // has the key's lock
@@ -31,7 +31,7 @@ const (
 )
 
 // modelGuards are the tokens that guard a run. A detached run has only a lock.
-type modelGuards struct{ hold, epoch, lock uint8 }
+type modelGuards struct{ hold, grant, lock uint8 }
 
 type modelNode struct {
 	step modelStep
@@ -42,7 +42,7 @@ func (n modelNode) guards() modelGuards {
 	if n.step == stepDetached {
 		return modelGuards{lock: n.lock}
 	}
-	return modelGuards{hold: n.hold, epoch: n.epoch}
+	return modelGuards{hold: n.hold, grant: n.grant}
 }
 
 type oldStep uint8
@@ -64,7 +64,7 @@ const (
 type modelState struct {
 	// The shard.
 	tokens, hold, lock uint8
-	epochs             [modelTokens + 1]uint8 // by token, the hold under which a current epoch was granted
+	grants             [modelTokens + 1]uint8 // by token, the hold under which a current grant was granted
 	sealed             bool
 
 	nodes   [2]modelNode
@@ -87,7 +87,7 @@ func (s *modelState) accepts(g modelGuards) bool {
 	if g.lock != 0 {
 		return g.lock == s.lock
 	}
-	return g.hold == s.hold && s.epochs[g.epoch] != 0
+	return g.hold == s.hold && s.grants[g.grant] != 0
 }
 
 func (s *modelState) begin(token uint8) { s.repeated, s.newest = token <= s.newest, token }
@@ -96,9 +96,9 @@ func (s *modelState) violation() string {
 	var valid, all []uint8
 	for _, n := range s.nodes {
 		if n.step >= stepRunning {
-			all = append(all, n.epoch)
+			all = append(all, n.grant)
 			if s.accepts(n.guards()) {
-				valid = append(valid, n.epoch)
+				valid = append(valid, n.grant)
 			}
 		}
 	}
@@ -131,31 +131,31 @@ func (s *modelState) nodeMoves(i int, broken string, move modelMove) {
 			}
 		})
 	}
-	advance("grant", stepIdle, stepGranted, s.hold == 0 && canMint, func(s *modelState, n *modelNode) {
+	advance("get the hold", stepIdle, stepGranted, s.hold == 0 && canMint, func(s *modelState, n *modelNode) {
 		s.hold = s.mint()
 		n.hold = s.hold
 	})
 	advance("find the lock", stepGranted, stepWaiting, s.lock != 0, nil)
 	advance("find no lock", stepGranted, stepRenewing, s.lock == 0 || broken == "ListLocks", nil)
 	advance("pass the lock", stepWaiting, stepRenewing, s.lock == 0, nil)
-	advance("new epoch", stepRenewing, stepReleasing, canMint && (n.hold == s.hold || broken == "GuardEpoch"), func(s *modelState, n *modelNode) {
-		n.epoch = s.mint()
-		s.epochs[n.epoch] = n.hold
+	advance("new grant", stepRenewing, stepReleasing, canMint && (n.hold == s.hold || broken == "GuardGrant"), func(s *modelState, n *modelNode) {
+		n.grant = s.mint()
+		s.grants[n.grant] = n.hold
 	})
-	advance("release epochs", stepReleasing, stepReady, true, func(s *modelState, n *modelNode) {
-		for token := range n.epoch {
-			if s.epochs[token] == n.hold && broken != "ReleaseEpochs" {
-				s.epochs[token] = 0
+	advance("release grants", stepReleasing, stepReady, true, func(s *modelState, n *modelNode) {
+		for token := range n.grant {
+			if s.grants[token] == n.hold && broken != "ReleaseGrants" {
+				s.grants[token] = 0
 			}
 		}
 	})
 	advance("start", stepReady, stepRunning, true, func(s *modelState, n *modelNode) {
 		if s.accepts(n.guards()) {
-			s.begin(n.epoch)
+			s.begin(n.grant)
 		}
 	})
 	advance("restart", stepRunning, stepRenewing, true, nil)
-	advance("restart in the epoch", stepRunning, stepReady, broken == "RenewEpoch", nil)
+	advance("restart in the grant", stepRunning, stepReady, broken == "RenewGrant", nil)
 	mayLock := n.hold == s.hold || broken == "GuardLock"
 	advance("lock", stepRunning, stepLocked, canMint && s.lock == 0 && mayLock, func(s *modelState, n *modelNode) {
 		s.lock = s.mint()
@@ -170,7 +170,7 @@ func (s *modelState) nodeMoves(i int, broken string, move modelMove) {
 	// An old worker may have come and gone, so the node must also find its hold valid afterwards.
 	noOldWorker := s.old == oldAbsent || broken == "FindOldWorkers"
 	advance("detach", stepSealed, stepDetached, noOldWorker && mayLock, nil)
-	move("write", n.step >= stepRunning, func(s *modelState) { s.write, s.writer = n.guards(), n.epoch })
+	move("write", n.step >= stepRunning, func(s *modelState) { s.write, s.writer = n.guards(), n.grant })
 	move("give up", n.step != stepIdle, func(s *modelState) { s.nodes[i] = modelNode{} })
 	move("new holder under the hold", n.step != stepIdle, func(s *modelState) {
 		s.nodes[i] = modelNode{stepGranted, modelGuards{hold: n.hold}}
@@ -183,7 +183,7 @@ func (s *modelState) moves(broken string, move modelMove) {
 	}
 	move("hold ends", s.hold != 0, func(s *modelState) {
 		s.hold, s.oldHold = 0, 0
-		clear(s.epochs[:]) // Epochs guard nothing without their hold.
+		clear(s.grants[:]) // Grants guard nothing without their hold.
 	})
 	move("lock ends", s.lock != 0, func(s *modelState) { s.lock = 0 })
 	move("old worker takes the gate", s.old == oldAbsent, func(s *modelState) { s.old = oldHasGate })
@@ -249,9 +249,9 @@ func TestModel(t *testing.T) {
 	for rule, want := range map[string]string{
 		"ListLocks":          "a superseded write is accepted",
 		"GuardLock":          "a superseded write is accepted",
-		"GuardEpoch":         "an invalid run has the largest token",
-		"RenewEpoch":         "a token does not rise",
-		"ReleaseEpochs":      "a superseded write is accepted",
+		"GuardGrant":         "an invalid run has the largest token",
+		"RenewGrant":         "a token does not rise",
+		"ReleaseGrants":      "a superseded write is accepted",
 		"Seal":               "two valid runs",
 		"FindOldWorkers":     "two valid runs",
 		"UnsealWithoutLocks": "two valid runs",

@@ -62,7 +62,7 @@ func define(ctx context.Context, n *node.Node, name string, d taskstore.Definiti
 }
 
 // propose stores d whenever this node leads the set's election, until ctx ends or the node stops.
-// Candidates lead in the order of their arrival. A rollout thus changes the definition once, and a
+// Candidates lead in the order in which they campaigned. A rollout thus changes the definition once, and a
 // new release that keeps crashing never does.
 func (s *localSet) propose(ctx context.Context, d taskstore.Definition) {
 	err := s.n.Shard(keyspace.TaskSets).Lead(ctx, keyspace.TaskSets+s.name, func(ctx context.Context, _ *node.Leadership) error {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -23,6 +24,8 @@ type registration struct {
 	Leaving bool       `json:"leaving,omitempty"` // the node's keys should move away
 }
 
+func (r registration) stays() bool { return !r.Leaving }
+
 // A storedAssignment is an assignment with the revision of its record.
 type storedAssignment struct {
 	taskstore.Assignment
@@ -33,8 +36,9 @@ type storedAssignment struct {
 // nodes which locks to request and where to send requests. A stale plan can delay a key, but not
 // run it twice.
 type plan struct {
-	set     *localSet
-	changed syncx.Notifier
+	set      *localSet
+	changed  syncx.Notifier
+	follower atomic.Pointer[worker] // nil unless this node runs the set
 
 	mu          sync.RWMutex // guards the fields below
 	revision    node.Revision
@@ -66,8 +70,8 @@ func (p *plan) follow(ctx context.Context) {
 				return err
 			}
 			key := p.apply(e)
-			if r := p.set.runner.Load(); key != "" && r != nil && r.worker != nil {
-				r.worker.followAssignment(key)
+			if w := p.follower.Load(); key != "" && w != nil {
+				w.followAssignment(key)
 			}
 			if !e.More {
 				p.changed.Notify()
@@ -148,11 +152,25 @@ func (p *plan) awaitRevision(ctx context.Context, revision node.Revision) error 
 	return p.await(ctx, func() bool { return p.revision >= revision })
 }
 
-// staying returns the workers that are not leaving.
-func (p *plan) staying() []string {
+// registrations returns a copy of the registrations.
+func (p *plan) registrations() map[string]registration {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	return slices.DeleteFunc(slices.Clone(p.workerIDs), func(id string) bool { return p.workers[id].Leaving })
+	return maps.Clone(p.workers)
+}
+
+// ownRegistration returns this node's registration, and the plan's revision.
+func (p *plan) ownRegistration() (registration, node.Revision) {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return p.workers[p.set.n.ID()], p.revision
+}
+
+// anyStays reports whether some worker is not leaving.
+func (p *plan) anyStays() bool {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return slices.ContainsFunc(p.workerIDs, func(id string) bool { return p.workers[id].stays() })
 }
 
 // Candidates returns the key's holder, and a random worker that may have a newer plan. Any worker can

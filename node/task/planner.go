@@ -13,6 +13,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/assign"
+	"github.com/oarlock/oarlock/node/internal/roster"
 	"github.com/oarlock/oarlock/node/internal/taskstore"
 )
 
@@ -30,28 +31,19 @@ const (
 	maxPlanWrites = 8
 )
 
-// campaign runs the planner whenever this worker leads, until ctx ends. Unlike node.Shard.Lead, it
-// continues after HandOver, because the last workers serve until Shutdown.
-func (w *worker) campaign(ctx context.Context, shard *node.Shard) {
-	settled := time.Now().Add(w.rt.Allow(settleTime))
-	_ = w.retry(ctx, "plan", func(ctx context.Context) error {
-		lead, err := shard.Campaign(ctx, keyspace.TaskPlan(w.name), nil)
-		if err != nil {
-			return err
-		}
-		// The leadership is not resigned, because it ends with the worker's session.
-		ctx = lead.Context(ctx)
-		syncx.Sleep(ctx, time.Until(settled))
-		return w.retry(ctx, "store the plan", func(ctx context.Context) error { return w.keepPlanning(ctx, shard.Guarded(lead)) })
-	})
+// lead runs the planner until ctx ends.
+func (w *worker) lead(ctx context.Context, lead *node.Leadership) error {
+	syncx.Sleep(ctx, w.rt.Allow(settleTime)-w.member.Age())
+	shard := w.store.PlanShard().Guarded(lead)
+	return w.retry(ctx, "store the plan", func(ctx context.Context) error { return w.keepPlanning(ctx, shard) })
 }
 
 // keepPlanning revises the plan after each change of the keys, the plan or the workers' tiers.
 func (w *worker) keepPlanning(ctx context.Context, shard *node.Shard) error {
 	for ctx.Err() == nil {
-		planChanged, keysChanged := w.plan.changed.Next(), w.keysChanged.Next()
+		planChanged, keysChanged, holdersChanged := w.plan.changed.Next(), w.keysChanged.Next(), w.holdersChanged.Next()
 		workers, current := w.plan.snapshot()
-		tiers := w.tiers(workers)
+		tiers := roster.Tiers(w.n.Members(), workers)
 		if err := w.storeChanges(ctx, shard, current, revise(w.runnableKeys(current), current, workers, tiers)); err != nil {
 			return err
 		}
@@ -61,23 +53,14 @@ func (w *worker) keepPlanning(ctx context.Context, shard *node.Shard) error {
 			select {
 			case <-planChanged:
 			case <-keysChanged:
+			case <-holdersChanged:
 			case <-ctx.Done():
 			case <-time.After(tierInterval):
-				unchanged = maps.Equal(tiers, w.tiers(workers))
+				unchanged = maps.Equal(tiers, roster.Tiers(w.n.Members(), workers))
 			}
 		}
 	}
 	return context.Cause(ctx)
-}
-
-func (w *worker) tiers(workers map[string]registration) map[string]int {
-	conditions := map[string]assign.Condition{}
-	for m := range w.n.Members() {
-		if _, works := workers[m.ID]; works {
-			conditions[m.ID] = assign.Condition{Draining: m.Draining, Unfit: string(m.Unfit)}
-		}
-	}
-	return assign.Tiers(conditions, len(workers))
 }
 
 // runnableKeys returns the keys that need a node. In a shard that this node cannot read, those are

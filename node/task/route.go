@@ -14,7 +14,7 @@ type route struct{ *localSet }
 func (r route) Admit(key string) (node.Admission, bool) {
 	h := r.holderOf(key)
 	holds := h != nil && !h.stopping() && h.hold.Check() == nil
-	if !holds || h.runner.isAssignedElsewhere(key) {
+	if !holds || h.runner.placer.locate(key) == elsewhere {
 		return node.Admission{}, false
 	}
 	a := &admission{holder: h, key: key, users: 1}

@@ -17,7 +17,7 @@ func (r *run) Unwrap() node.Hold     { return r.supervisor.holder.mirror.gate }
 func (r *run) Replaces(h node.Hold) bool { return h == r.supervisor.holder.hold || h == r.Unwrap() }
 
 // Current returns the holds that guard the run's writes. The mutex keeps a run that has ended from
-// seeing the epoch of its successor.
+// seeing its successor's grant of the token lock.
 func (r *run) Current() []node.Hold {
 	r.supervisor.mu.Lock()
 	defer r.supervisor.mu.Unlock()
@@ -27,7 +27,7 @@ func (r *run) Current() []node.Hold {
 	case h.detached.Load():
 		return []node.Hold{h.mirror.gate, r.lock}
 	default:
-		return []node.Hold{h.mirror.gate, h.hold, h.epochs.current.Load()}
+		return []node.Hold{h.mirror.gate, h.hold, h.tokens.current.Load()}
 	}
 }
 

@@ -100,9 +100,9 @@ func (c *runCall) runPlacements(ctx context.Context) error {
 // A runner runs this node's tasks under one placement.
 type runner struct {
 	*runCall
-	pool        *pool.Pool     // nil unless the set runs in a pool
-	worker      *worker        // nil unless the set runs with PerKey
-	keysChanged syncx.Notifier // fires when a mirror advances or a holder starts
+	pool           *pool.Pool // nil unless the set runs in a pool
+	placer         placer
+	holdersChanged syncx.Notifier // fires when a holder starts
 
 	mu      sync.Mutex      // guards mirrors, and the users of each mirror
 	mirrors map[int]*mirror // by shard
@@ -117,27 +117,9 @@ func (c *runCall) runUnder(ctx context.Context, p *placement) error {
 	if nameOf(p.pool) == nameOf(c.opts.Pool) {
 		r.pool = c.opts.Pool
 	}
-	if p.plan != nil {
-		r.worker = newWorker(ctx, r, p.plan)
-	}
+	r.placer = newPlacer(ctx, r, p)
 	c.runner.Store(r)
-	switch {
-	case r.worker != nil:
-		return r.worker.run(ctx)
-	case r.pool != nil:
-		c.background.Go(func() { r.admitOldWorkers(ctx) }) // Stops with ctx.
-		return r.pool.Serve(ctx, func(ctx context.Context, part *pool.Partition) error {
-			return r.hold(ctx, r.scopeOf(part, keyGroup{index: part.Index(), of: part.Of()}))
-		})
-	}
-	return r.n.Own(ctx, nil, func(ctx context.Context, o node.Ownership) error {
-		return r.hold(ctx, r.scopeOf(o, keyGroup{index: o.Shard().ID() - 1, of: r.shards}))
-	})
-}
-
-func (r *runner) scopeOf(h node.Hold, keys keyGroup) scope {
-	admitted, beforeHandover := routeOf(r.n, r.pool).Callback(h)
-	return scope{keys: keys, hold: h, lost: admitted.Lost(), attach: admitted.Attach, beforeHandover: beforeHandover}
+	return r.placer.run(ctx)
 }
 
 // A keyGroup is the keys of a shard or a partition: those whose hash modulo of is index.

@@ -49,8 +49,8 @@ func (h *holder) reportsPauseLocked(key string) bool {
 	if h.supervisors[key] != nil || !h.recordLocked(key).Paused || !h.keys.contains(key) {
 		return false
 	}
-	w := h.runner.worker
-	return w == nil || w.plan.Candidates(key)[0] == w.n.ID()
+	at := h.runner.placer.locate(key)
+	return at == here || at == unassignedHere
 }
 
 // report describes a key, without its failures. The state is empty if the key is not on this node.

@@ -53,20 +53,21 @@ func (s *supervisor) attempt() {
 // begin waits until no earlier run of the key is valid, and returns the next run. It returns nil if
 // the supervisor must end.
 func (s *supervisor) begin() *run {
-	token, lock, err := s.acquire()
+	r := &run{supervisor: s, phase: pending}
+	r.ctx, r.cancel = context.WithCancelCause(s.holder.values)
+	token, lock, err := s.acquire(r)
 	s.mu.Lock()
 	if err != nil || s.retired || s.holder.active.Err() != nil {
 		s.mu.Unlock()
+		r.cancel(err)
 		unlock(lock)
 		return nil
 	}
 	defer s.mu.Unlock()
-	r := &run{supervisor: s, token: token, phase: pending, repeated: s.current != nil && s.current.called}
-	r.ctx, r.cancel = context.WithCancelCause(s.holder.values)
+	r.token = token
+	r.repeated = s.current != nil && s.current.called
 	if lock != nil {
 		r.adoptLocked(lock)
-		s.holder.runner.worker.yieldOnRevoke(r, lock)
-		s.holder.runner.worker.keepPrepared(r)
 	}
 	s.current = r
 	s.changed.Notify()
@@ -74,7 +75,7 @@ func (s *supervisor) begin() *run {
 }
 
 // acquire returns the token of the next run, and with PerKey its lock.
-func (s *supervisor) acquire() (_ node.Token, lock *node.Lock, err error) {
+func (s *supervisor) acquire(r *run) (_ node.Token, _ *node.Lock, err error) {
 	runner := s.holder.runner
 	if leftover := runner.leftovers.of(s.key); leftover != nil {
 		err = s.persist("wait for an earlier run", leftover.awaitEnd)
@@ -85,18 +86,7 @@ func (s *supervisor) acquire() (_ node.Token, lock *node.Lock, err error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	if runner.worker == nil {
-		token, err := s.holder.epochToken()
-		return token, nil, err
-	}
-	err = s.persist("lock a key", func(ctx context.Context) (err error) {
-		lock, err = runner.worker.lockKey(ctx, s)
-		return err
-	})
-	if err != nil {
-		return 0, nil, err
-	}
-	return lock.Token(), lock, nil
+	return runner.placer.authorize(r)
 }
 
 // persist repeats a step until it succeeds or the supervisor is retired.
@@ -131,9 +121,9 @@ func (s *supervisor) conclude(r *run) {
 		s.backOff(r)
 	default:
 		// A renewal for another key during the backoff serves this key too.
-		mark := h.epochs.renewals.Mark()
+		mark := h.tokens.renewals.Mark()
 		s.backOff(r)
-		_, _ = h.epochSince(mark) // After an error, the holder starts no more runs.
+		_, _ = h.tokenSince(mark) // After an error, the holder starts no more runs.
 	}
 	go s.attempt() // Stops after one run, or at once if the supervisor is retired.
 }

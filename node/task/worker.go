@@ -2,54 +2,56 @@ package task
 
 import (
 	"context"
-	"encoding/json"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/roster"
 )
 
 // revokeAfter is how long a worker waits for a key's lock before it asks the holder to release the
 // lock.
 const revokeAfter = 2 * time.Second
 
-// A worker is the part of a runner that serves PerKey. It keeps the node registered, campaigns for the
+// A worker is the placer of a set with PerKey. It keeps the node registered, campaigns for the
 // planner, and prepares the keys that move here.
 type worker struct {
 	*runner
 	plan     *plan
-	arrivals arrivals
+	incoming incomingMoves
 
 	life     context.Context // ends when the worker stops its tasks
 	quit     context.CancelCauseFunc
 	finished syncx.Signal // fires when the registration is gone and the holders have returned
 
-	session atomic.Pointer[node.Session] // of the latest registration
-	leaving atomic.Bool
+	member      roster.Membership
+	keysChanged syncx.Notifier
 }
 
 func newWorker(ctx context.Context, r *runner, p *plan) *worker {
 	w := &worker{runner: r, plan: p}
-	w.arrivals.byKey = map[string]*arrival{}
-	w.arrivals.preparing, w.arrivals.claiming = newLimit(r.opts.MaxStarting), newLimit(maxClaims)
+	w.incoming.byKey = map[string]*incomingMove{}
+	w.incoming.preparing, w.incoming.claiming = newLimit(r.opts.MaxStarting), newLimit(maxClaims)
 	w.life, w.quit = context.WithCancelCause(ctx)
 	return w
 }
 
+func (w *worker) traits() placerTraits { return placerTraits{gate: perKeyPlacement, buckets: w.shards} }
+
 // run runs this node's keys until the worker's context ends or the node stops, and returns the reason.
 func (w *worker) run(ctx context.Context) error {
 	defer w.finished.Fire()
-	defer w.endArrivals()
+	defer w.endMoves()
 	defer w.quit(nil)
-	unhook, err := w.hookIntoStops()
+	unhook, err := roster.StopHooks{HandOver: w.handOver, Shutdown: w.shutdown, CheckDrained: w.checkDrained}.Install(w.n)
 	if err != nil {
 		return err
 	}
 	defer unhook()
+	w.plan.follower.Store(w)
+	defer w.plan.follower.CompareAndSwap(w, nil)
 	var parts sync.WaitGroup
 	for index := range w.shards {
 		sc := scope{
@@ -64,7 +66,7 @@ func (w *worker) run(ctx context.Context) error {
 	for key := range assignments {
 		w.followAssignment(key)
 	}
-	_ = w.retry(w.life, "register", w.register)
+	w.registrar().Run(w.life)
 	parts.Wait()
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -72,56 +74,57 @@ func (w *worker) run(ctx context.Context) error {
 	return node.ErrClosed
 }
 
-// register keeps the worker registered under a new session, until ctx ends or the session is lost.
-func (w *worker) register(ctx context.Context) error {
-	session, err := w.store.PlanShard().Session(ctx, 0)
-	if err != nil {
-		return err
+func (w *worker) registrar() *roster.Registrar[registration] {
+	return &roster.Registrar[registration]{
+		Membership: &w.member, Log: w.log, Shard: w.store.PlanShard(), Key: keyspace.TaskWorkers(w.name) + w.n.ID(),
+		Wanted: func(session node.Token) (registration, time.Duration) {
+			return registration{Session: session, Leaving: w.member.Leaving()}, 0
+		},
+		Seen: w.plan.ownRegistration, SeenChanged: &w.plan.changed, Watching: w.life,
+		Election: keyspace.TaskPlan(w.name), Plan: w.lead,
+		CloseTimeout: func() time.Duration { return w.rt.Allow(unlockTimeout) },
 	}
-	defer func() {
-		closing, cancel := context.WithTimeout(base.InBackground(context.Background()), w.rt.Allow(unlockTimeout))
-		defer cancel()
-		_ = session.Close(closing) // After an error, the node closes the session in the background.
-	}()
-	w.session.Store(session)
-	shard := w.store.PlanShard().In(session)
-	ctx = session.Context(ctx)
-	var planning sync.WaitGroup
-	defer planning.Wait()
-	planning.Go(func() { // Stops with ctx.
-		if w.plan.await(ctx, w.registeredLocked) == nil {
-			w.campaign(ctx, shard)
-		}
+}
+
+// initHolder makes the holder depend only on the gate, because each run has the lock of its key.
+func (w *worker) initHolder(_ context.Context, h *holder) error {
+	h.hold = h.mirror.gate
+	h.detached.Store(true)
+	return nil
+}
+
+func (w *worker) locate(key string) location {
+	switch holder := w.plan.assignment(key).Holder; {
+	case holder == w.n.ID():
+		return here
+	case holder != "":
+		return elsewhere
+	case w.plan.Candidates(key)[0] == w.n.ID():
+		return unassignedHere
+	}
+	return unassigned
+}
+
+func (w *worker) keyChanged(string) { w.keysChanged.Notify() }
+
+func (w *worker) authorize(r *run) (node.Token, *node.Lock, error) {
+	var lock *node.Lock
+	err := r.supervisor.persist("lock a key", func(ctx context.Context) (err error) {
+		lock, err = w.lockKey(ctx, r.supervisor)
+		return err
 	})
-	wanted := func() registration { return registration{Session: session.Token(), Leaving: w.leaving.Load()} }
-	// The record is also written again if a late write of an earlier session has replaced it.
-	outdated := func() bool { return w.plan.workers[w.n.ID()] != wanted() }
-	for ctx.Err() == nil && w.plan.await(ctx, outdated) == nil {
-		_ = w.retry(ctx, "register", func(ctx context.Context) error { return w.announce(ctx, shard, wanted()) })
-	}
-	return context.Cause(ctx)
-}
-
-func (w *worker) announce(ctx context.Context, shard *node.Shard, r registration) error {
-	value, _ := json.Marshal(r) // Integers and booleans always encode.
-	revision, err := shard.Put(ctx, keyspace.TaskWorkers(w.name)+w.n.ID(), value, &node.PutOptions{Ephemeral: true})
 	if err != nil {
-		return err
+		return 0, nil, err
 	}
-	return w.plan.awaitRevision(ctx, revision)
-}
-
-// registeredLocked reports whether the plan shows a valid registration of this worker. Only then is
-// the plan likely to be current. The caller holds plan.mu.
-func (w *worker) registeredLocked() bool {
-	session := w.session.Load()
-	return session.Check() == nil && w.plan.workers[w.n.ID()].Session == session.Token()
+	w.yieldOnRevoke(r, lock)
+	w.keepPrepared(r)
+	return lock.Token(), lock, nil
 }
 
 // lockKey waits for the lock of a supervisor's key.
 func (w *worker) lockKey(ctx context.Context, s *supervisor) (*node.Lock, error) {
-	if err := w.plan.await(ctx, w.registeredLocked); err != nil {
-		return nil, err
+	if !w.member.Await(ctx) {
+		return nil, context.Cause(ctx)
 	}
 	m := s.holder.mirror
 	revoke := time.AfterFunc(w.rt.Allow(revokeAfter), func() { // Stops with ctx.
@@ -145,23 +148,8 @@ func (w *worker) lockKey(ctx context.Context, s *supervisor) (*node.Lock, error)
 // plan's shard, it never does.
 func (w *worker) yieldOnRevoke(r *run, lock *node.Lock) {
 	w.background.Go(func() { // Stops with the run's context.
-		if syncx.Await(r.ctx, lock.Revoked()) == nil && syncx.Await(r.ctx, w.session.Load().Done()) == nil {
+		if syncx.Await(r.ctx, lock.Revoked()) == nil && syncx.Await(r.ctx, w.member.Session().Done()) == nil {
 			r.supervisor.retire(node.ErrHandedOver)
 		}
 	})
-}
-
-// isAssigned reports whether this node may start a key of its scopes.
-func (r *runner) isAssigned(key string) bool {
-	return r.worker == nil || r.worker.plan.assignment(key).Holder == r.n.ID()
-}
-
-// isAssignedElsewhere reports whether the plan gives a key to another node. A key without a node keeps
-// running, because the planner may only have seen its pause or deletion first.
-func (r *runner) isAssignedElsewhere(key string) bool {
-	if r.worker == nil {
-		return false
-	}
-	holder := r.worker.plan.assignment(key).Holder
-	return holder != "" && holder != r.n.ID()
 }

@@ -14,22 +14,22 @@ func taskMutants() []mutant {
 		from: "h.guarded().Lock(ctx, r.supervisor.lockName(), nil)",
 		to:   "h.mirror.shard.Lock(ctx, r.supervisor.lockName(), nil)",
 	}, {
-		name: "epoch-is-unguarded", pkg: task,
+		name: "token-grant-is-unguarded", pkg: task,
 		testPkg: task, run: "TestHolder_Guards", check: "a token after the hold",
 		from: "h.guarded().RLock(ctx, name, nil)",
 		to:   "h.mirror.shard.RLock(ctx, name, nil)",
 	}, {
-		name: "former-holders-epoch-stays", pkg: task,
-		testPkg: task, run: "TestHolder_Guards", check: "the former holder's epoch",
+		name: "former-holders-grant-stays", pkg: task,
+		testPkg: task, run: "TestHolder_Guards", check: "the former holder's grant",
 		from: "earlier.Token >= token",
 		to:   "true",
 	}, {
-		name: "restart-keeps-its-epoch", pkg: task,
+		name: "restart-keeps-its-token", pkg: task,
 		testPkg: task, run: "TestGuarded_LateWrite/Shards", check: "has token",
-		from: "h.epochs.renewals.Mark()",
+		from: "h.tokens.renewals.Mark()",
 		to:   "uint64(0)",
 	}, {
-		name: "epoch-is-not-released", pkg: task,
+		name: "token-grant-is-not-released", pkg: task,
 		testPkg: task, run: "TestGuarded_LateWrite/Shards", check: "of the superseded run",
 		from: "last.Unlock(ctx) == nil",
 		to:   "true",
@@ -41,8 +41,8 @@ func taskMutants() []mutant {
 	}, {
 		name: "per-key-shares-the-gate", pkg: task,
 		testPkg: task, run: "TestPerKey_WaitsForGate", check: "beside the former placement",
-		from: "g.placement = perKeyPlacement",
-		to:   `g.placement = ""`,
+		from: "gate: perKeyPlacement",
+		to:   `gate: ""`,
 	}, {
 		name: "lost-run-is-not-awaited", pkg: task,
 		testPkg: task, run: "TestRun_SlowAfterLoss", check: "while it runs on node",

@@ -16,30 +16,30 @@ const maxClaims = 8
 
 var errCannotClaim = errors.New("this node is leaving, or does not follow the key's shard")
 
-// An arrivalState says how far a planned move to this node has come.
-type arrivalState int
+// A moveState says how far a planned move to this node has come.
+type moveState int
 
 const (
 	// preparing: the plan names this node as the next, and Options.Prepare has not returned.
-	preparing arrivalState = iota
+	preparing moveState = iota
 	// claiming: this node writes itself into the plan as the holder.
 	claiming
-	// arrived: the plan names this node as the holder. The arrival only keeps the context of Prepare.
-	arrived
+	// claimed: the plan names this node as the holder. The move only keeps the context of Prepare.
+	claimed
 )
 
-// An arrival is the planned move of one key to this node.
-type arrival struct {
-	state   arrivalState // guarded by arrivals.mu
-	lastRun *run         // the latest run that may use what was prepared; guarded by arrivals.mu
+// An incomingMove is the planned move of one key to this node.
+type incomingMove struct {
+	state   moveState // guarded by incomingMoves.mu
+	lastRun *run      // the latest run that may use what was prepared; guarded by incomingMoves.mu
 	cancel  context.CancelFunc
 }
 
-type arrivals struct {
+type incomingMoves struct {
 	preparing, claiming limit
 
-	mu    sync.Mutex          // guards byKey
-	byKey map[string]*arrival // nil once the worker has stopped
+	mu    sync.Mutex               // guards byKey
+	byKey map[string]*incomingMove // nil once the worker has stopped
 }
 
 // followAssignment starts, stops or prepares a key as the plan says.
@@ -47,71 +47,73 @@ func (w *worker) followAssignment(key string) {
 	if h := w.holderOf(key); h != nil {
 		h.reconcile(key)
 	}
-	w.updateArrival(key)
+	w.updateMove(key)
 }
 
-func (w *worker) updateArrival(key string) {
-	w.arrivals.mu.Lock()
-	defer w.arrivals.mu.Unlock()
+func (w *worker) updateMove(key string) {
+	w.incoming.mu.Lock()
+	defer w.incoming.mu.Unlock()
 	assignment, self := w.plan.assignment(key), w.n.ID()
-	switch a := w.arrivals.byKey[key]; {
-	case a == nil:
-	case assignment.Next == self && a.state != arrived:
+	switch m := w.incoming.byKey[key]; {
+	case m == nil:
+	case assignment.Next == self && m.state != claimed:
 		return
-	case assignment.Holder == self && a.state != preparing:
-		a.state = arrived
+	case assignment.Holder == self && m.state != preparing:
+		m.state = claimed
 	default:
-		w.endArrivalLocked(a)
-		delete(w.arrivals.byKey, key)
+		w.endMoveLocked(m)
+		delete(w.incoming.byKey, key)
 	}
-	if assignment.Next == self && w.arrivals.byKey != nil {
+	if assignment.Next == self && w.incoming.byKey != nil {
 		ctx, cancel := context.WithCancel(context.WithoutCancel(w.life))
-		a := &arrival{cancel: cancel}
-		w.arrivals.byKey[key] = a
+		m := &incomingMove{cancel: cancel}
+		w.incoming.byKey[key] = m
 		w.background.Go(func() { // Stops with ctx, once Prepare has returned.
-			defer w.claim(ctx, key, a) // Prepare may end the goroutine.
+			defer w.claim(ctx, key, m) // Prepare may end the goroutine.
 			w.prepare(ctx, key)
 		})
 	}
 }
 
-func (w *worker) endArrivals() {
-	w.arrivals.mu.Lock()
-	defer w.arrivals.mu.Unlock()
-	for _, a := range w.arrivals.byKey {
-		w.endArrivalLocked(a)
+func (w *worker) endMoves() {
+	w.incoming.mu.Lock()
+	defer w.incoming.mu.Unlock()
+	for _, m := range w.incoming.byKey {
+		w.endMoveLocked(m)
 	}
-	w.arrivals.byKey = nil
+	w.incoming.byKey = nil
 }
 
 // keepPrepared makes the context of a finished Prepare outlast a run of its key.
 func (w *worker) keepPrepared(r *run) {
-	w.arrivals.mu.Lock()
-	defer w.arrivals.mu.Unlock()
-	if a := w.arrivals.byKey[r.supervisor.key]; a != nil && a.state != preparing {
-		a.lastRun = r
+	w.incoming.mu.Lock()
+	defer w.incoming.mu.Unlock()
+	if m := w.incoming.byKey[r.supervisor.key]; m != nil && m.state != preparing {
+		m.lastRun = r
 	}
 }
 
-// endArrivalLocked ends the context of Prepare, but not before the key's run has ended.
-func (w *worker) endArrivalLocked(a *arrival) {
-	r := a.lastRun
+// endMoveLocked ends the context of Prepare, but not before the key's run has ended.
+func (w *worker) endMoveLocked(m *incomingMove) {
+	r := m.lastRun
 	if r == nil {
-		a.cancel()
+		m.cancel()
 		return
 	}
 	w.background.Go(func() { // Stops with the run.
 		<-r.ctx.Done()
-		<-r.stop.ended.Done()
-		a.cancel()
+		if r.stop != nil { // Otherwise the run never began.
+			<-r.stop.ended.Done()
+		}
+		m.cancel()
 	})
 }
 
 func (w *worker) prepare(ctx context.Context, key string) {
-	if w.opts.Prepare == nil || w.nodeTasks.IsPaused(w.name, key) || w.arrivals.preparing.acquire(ctx) != nil {
+	if w.opts.Prepare == nil || w.nodeTasks.IsPaused(w.name, key) || w.incoming.preparing.acquire(ctx) != nil {
 		return
 	}
-	defer w.arrivals.preparing.release()
+	defer w.incoming.preparing.release()
 	err := errExited
 	defer func() {
 		if p := recover(); p != nil {
@@ -125,10 +127,10 @@ func (w *worker) prepare(ctx context.Context, key string) {
 }
 
 // claim makes this node the key's holder in the plan, unless the move is called off.
-func (w *worker) claim(ctx context.Context, key string, a *arrival) {
-	w.arrivals.mu.Lock()
-	a.state = claiming
-	w.arrivals.mu.Unlock()
+func (w *worker) claim(ctx context.Context, key string, m *incomingMove) {
+	w.incoming.mu.Lock()
+	m.state = claiming
+	w.incoming.mu.Unlock()
 	for ctx.Err() == nil {
 		stored := w.plan.assignment(key)
 		if stored.Next != w.n.ID() {
@@ -141,11 +143,11 @@ func (w *worker) claim(ctx context.Context, key string, a *arrival) {
 // tryClaim replaces the assignment with the given revision, and waits until the plan has a newer
 // assignment.
 func (w *worker) tryClaim(ctx context.Context, key string, revision node.Revision) error {
-	if err := w.arrivals.claiming.acquire(ctx); err != nil {
+	if err := w.incoming.claiming.acquire(ctx); err != nil {
 		return err
 	}
-	defer w.arrivals.claiming.release()
-	if w.leaving.Load() || w.life.Err() != nil || w.holderOf(key) == nil {
+	defer w.incoming.claiming.release()
+	if w.member.Leaving() || w.life.Err() != nil || w.holderOf(key) == nil {
 		return errCannotClaim
 	}
 	var txn node.Txn
