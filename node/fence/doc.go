@@ -11,7 +11,7 @@
 //   - [Guard] protects something in the memory of one process: a cache, a device, or a file that
 //     only this process writes.
 //   - [SQL] protects a database. It checks a table of highest tokens in the same transaction as the
-//     write.
+//     write, with database/sql or, through [CheckPgx], with pgx.
 //   - [HTTP] is middleware for a single-process server, built on a Guard. [Transport], [SetToken]
 //     and [Refused] are the client side.
 //

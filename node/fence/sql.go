@@ -5,7 +5,9 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
+	"time"
 )
 
 // A Dialect selects the SQL syntax of a database.
@@ -21,21 +23,39 @@ const (
 // DefaultTable is the table that SQL uses if Table is empty.
 const DefaultTable = "oarlock_fence"
 
+// maxIdleTimeout is the largest timeout that PostgreSQL accepts.
+const maxIdleTimeout = math.MaxInt32 * time.Millisecond
+
 // SQL checks tokens in a database, in the same transaction as the write, so both commit or neither
 // does. A table holds one row per resource with its highest token. The tokens therefore survive
 // restarts and are shared by all processes. An SQL value has no state and is safe for concurrent
-// use.
+// use. The methods take the types of database/sql, and [CheckPgx] takes a transaction of pgx.
 type SQL struct {
 	// Dialect is the database's SQL dialect. It is required.
 	Dialect Dialect
 	// Table is the name of the token table, or empty for DefaultTable. It may contain letters,
 	// digits and underscores, with an optional schema and a dot in front.
 	Table string
+	// IdleTimeout makes PostgreSQL roll back a checked transaction, and close its connection, if the
+	// client sends no statement for this long. A frozen holder otherwise keeps the resource's row locked,
+	// and its successor waits. Choose more than the longest pause between two of your statements. A
+	// transaction is not idle while a large statement or result is still in transit.
+	//
+	// Zero keeps the setting of the database, which has no limit by default. Other values must be at least
+	// a millisecond, and need PostgreSQL 9.6 or later. See [SQL.Do] for the other dialects.
+	IdleTimeout time.Duration
+}
+
+// Schema returns the statement with which [SQL.Setup] creates the token table unless it exists, for a
+// migration. The statement has no final semicolon. Schema returns ErrInvalid if a field of s is invalid.
+func (s SQL) Schema() (string, error) {
+	q, err := s.queries()
+	return q.create, err
 }
 
 // Setup creates the token table unless it exists. Call it at startup or in a migration; several
 // processes may call it concurrently. It needs the privilege to create tables. It returns
-// ErrInvalid if Dialect or Table is invalid.
+// ErrInvalid if a field of s is invalid.
 func (s SQL) Setup(ctx context.Context, db *sql.DB) error {
 	q, err := s.queries()
 	if err != nil {
@@ -59,8 +79,8 @@ func (s SQL) Setup(ctx context.Context, db *sql.DB) error {
 // It returns a *StaleError if token is smaller than the highest token committed for the resource.
 // Otherwise it records the token in tx and locks the resource's row until tx ends. Other writers
 // wait until then, or until their ctx or the database's lock timeout ends the wait. A holder that
-// is paused inside its transaction keeps the row locked, so configure the database to end idle
-// transactions (see Do).
+// is paused inside its transaction keeps the row locked, so set IdleTimeout, or configure the
+// database to end idle transactions (see Do).
 //
 // Any isolation level works. All writers must use one database server: with several primaries, as
 // in Galera or MySQL group replication, a row lock is local to one server and a stale token can get
@@ -95,8 +115,16 @@ func (q queries) check(ctx context.Context, tx *sql.Tx, resource string, token u
 			return fmt.Errorf("check token %d of %q: %w", token, resource, err)
 		}
 	}
+	return compareRow(tx.QueryRowContext(ctx, q.seen, args[:q.args]...), resource, token)
+}
+
+// A scanner is a row of database/sql or of pgx.
+type scanner interface{ Scan(dest ...any) error }
+
+// compareRow compares a token with the result of queries.seen.
+func compareRow(row scanner, resource string, token uint64) error {
 	var seen int64
-	if err := tx.QueryRowContext(ctx, q.seen, args[:q.args]...).Scan(&seen); err != nil {
+	if err := row.Scan(&seen); err != nil {
 		return fmt.Errorf("check token %d of %q: %w", token, resource, err)
 	}
 	return Compare(resource, token, uint64(seen))
@@ -119,7 +147,7 @@ func (q queries) check(ctx context.Context, tx *sql.Tx, resource string, token u
 //
 // A holder that is paused in fn, or whose machine is lost, keeps the resource's row locked. With
 // default database settings the next holder then waits for hours. Limit that wait with
-// idle_in_transaction_session_timeout in PostgreSQL, idle_write_transaction_timeout in MariaDB, or
+// [SQL.IdleTimeout] in PostgreSQL, idle_write_transaction_timeout in MariaDB, or
 // the wait_timeout of these connections in MySQL (and set sql.DB.SetConnMaxIdleTime below it).
 func (s SQL) Do(ctx context.Context, db *sql.DB, resource string, token uint64, fn func(ctx context.Context, tx *sql.Tx) error) (err error) {
 	q, err := s.queries()
@@ -172,12 +200,15 @@ func (s SQL) queries() (queries, error) {
 	if !identifier(s.table()) {
 		return queries{}, fmt.Errorf("fence.SQL: %w: Table = %q: give letters, digits and underscores", ErrInvalid, s.Table)
 	}
+	if err := s.validateIdleTimeout(); err != nil {
+		return queries{}, err
+	}
 	q := queries{args: 2, probe: "SELECT resource, token FROM {} WHERE 1 = 0"}
 	switch s.Dialect {
 	case Postgres:
 		q.create = `CREATE TABLE IF NOT EXISTS {} (resource text COLLATE "C" PRIMARY KEY, token bigint NOT NULL CHECK (token > 0))`
-		q.seen = "INSERT INTO {} AS f (resource, token) VALUES ($1, $2) " +
-			"ON CONFLICT (resource) DO UPDATE SET token = GREATEST(f.token, excluded.token) RETURNING token"
+		q.seen = "INSERT INTO {} AS f (resource, token) " + s.postgresRow() +
+			" ON CONFLICT (resource) DO UPDATE SET token = GREATEST(f.token, excluded.token) RETURNING token"
 	case SQLite:
 		q.create = "CREATE TABLE IF NOT EXISTS {} (resource TEXT NOT NULL PRIMARY KEY, token INTEGER NOT NULL CHECK (token > 0))"
 		q.seen = "INSERT INTO {} AS f (resource, token) VALUES (?, ?) " +
@@ -193,6 +224,27 @@ func (s SQL) queries() (queries, error) {
 		*text = strings.ReplaceAll(*text, "{}", s.table())
 	}
 	return q, nil
+}
+
+func (s SQL) validateIdleTimeout() error {
+	switch {
+	case s.IdleTimeout == 0:
+	case s.Dialect != Postgres:
+		return fmt.Errorf("fence.SQL: %w: IdleTimeout requires the dialect Postgres", ErrInvalid)
+	case s.IdleTimeout < time.Millisecond || s.IdleTimeout > maxIdleTimeout:
+		return fmt.Errorf("fence.SQL: %w: IdleTimeout = %v: give 0, or 1 ms to 24 days", ErrInvalid, s.IdleTimeout)
+	}
+	return nil
+}
+
+// postgresRow returns the source of the inserted row. The statement that locks the row also sets the
+// timeout, which saves a round trip. The setting ends with the transaction.
+func (s SQL) postgresRow() string {
+	if s.IdleTimeout == 0 {
+		return "VALUES ($1, $2)"
+	}
+	const row = "SELECT $1::text, $2::bigint FROM set_config('idle_in_transaction_session_timeout', '%d', true)"
+	return fmt.Sprintf(row, s.IdleTimeout.Milliseconds())
 }
 
 // identifier reports whether name is a table name, with an optional schema, that needs no quoting.
