@@ -54,8 +54,8 @@ type Service struct {
 // routes, add the work with [Service.Go], and then call [Service.Run]. A program without HTTP passes nil.
 //
 // Open does not wait for a cluster, and ctx bounds only the opening. Config.Name defaults to the host
-// name, Config.Advertise to the address that leads to the seeds, and Config.Logger to slog.Default. The
-// errors are those of node.Open.
+// name, Config.Logger to slog.Default, and Config.Advertise to the address that leads to the seeds. To find
+// that among several addresses, Open waits until a seed resolves. The errors are those of node.Open.
 func Open(ctx context.Context, config node.Config, server *http.Server, opts *ServiceOptions) (*Service, error) {
 	opts = cmp.Or(opts, &ServiceOptions{})
 	b, err := opts.budget(config)

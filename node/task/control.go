@@ -10,13 +10,13 @@ import "context"
 // [errors.ErrUnsupported] until the cluster has format 6. Its other errors are those of
 // node.Shard.Put. It can be repeated after any error.
 func (s *Set[T]) Pause(ctx context.Context, key string) error {
-	return s.local.keyError("pause", key, s.local.store.Pause(ctx, key))
+	return s.local.callKey(ctx, "pause", key, s.local.store.Pause)
 }
 
 // Resume ends the pause of a key, and does nothing if the key is not paused. It does not wait for the
 // task to start. Its errors are those of [Set.Pause].
 func (s *Set[T]) Resume(ctx context.Context, key string) error {
-	return s.local.keyError("resume", key, s.local.store.Resume(ctx, key))
+	return s.local.callKey(ctx, "resume", key, s.local.store.Resume)
 }
 
 // Restart stops a key's run as a new value would, and starts the next run when that run has returned.
@@ -28,5 +28,5 @@ func (s *Set[T]) Resume(ctx context.Context, key string) error {
 //
 // The errors are those of [Set.Pause], but Restart works at every format.
 func (s *Set[T]) Restart(ctx context.Context, key string) error {
-	return s.local.keyError("restart", key, s.local.store.Restart(ctx, key))
+	return s.local.callKey(ctx, "restart", key, s.local.store.Restart)
 }

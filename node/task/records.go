@@ -25,16 +25,16 @@ type Entry[T any] struct {
 func (s *Set[T]) Put(ctx context.Context, key string, value T) error {
 	l := s.local
 	data, err := encode(key, value)
-	if err == nil {
-		err = l.store.Put(ctx, key, data)
+	if err != nil {
+		return l.keyError("put", key, err)
 	}
-	return l.keyError("put", key, err)
+	return l.callKey(ctx, "put", key, func(ctx context.Context, key string) error { return l.store.Put(ctx, key, data) })
 }
 
 // Delete removes a key from the set, which stops its task and ends its pause. It does not wait for the
 // task to return. A key that is not in the set is no error. The errors are those of node.Shard.Delete.
 func (s *Set[T]) Delete(ctx context.Context, key string) error {
-	return s.local.keyError("delete", key, s.local.store.Delete(ctx, key))
+	return s.local.callKey(ctx, "delete", key, s.local.store.Delete)
 }
 
 // Get returns the value of a key. The read is linearizable. Get returns node.ErrNotFound if the key
@@ -42,6 +42,9 @@ func (s *Set[T]) Delete(ctx context.Context, key string) error {
 // node.Shard.Get.
 func (s *Set[T]) Get(ctx context.Context, key string) (value T, _ error) {
 	l := s.local
+	if err := l.awaitOpen(ctx); err != nil {
+		return value, l.keyError("get", key, err)
+	}
 	record, _, err := l.store.Get(ctx, key)
 	if err == nil && record.Value == nil {
 		err = taskstore.ErrNoKey
@@ -60,6 +63,10 @@ func (s *Set[T]) Get(ctx context.Context, key string) (value T, _ error) {
 func (s *Set[T]) List(ctx context.Context) iter.Seq2[Entry[T], error] {
 	l := s.local
 	return func(yield func(Entry[T], error) bool) {
+		if err := l.awaitOpen(ctx); err != nil {
+			yield(Entry[T]{}, fmt.Errorf("list task set %q: %w", l.name, err))
+			return
+		}
 		for shard := range l.n.Shards() {
 			for stored, err := range l.store.List(ctx, shard) {
 				if err != nil {
@@ -76,6 +83,15 @@ func (s *Set[T]) List(ctx context.Context) iter.Seq2[Entry[T], error] {
 			}
 		}
 	}
+}
+
+// callKey runs an operation on a key once the set is open.
+func (s *localSet) callKey(ctx context.Context, verb, key string, op func(context.Context, string) error) error {
+	err := s.awaitOpen(ctx)
+	if err == nil {
+		err = op(ctx, key)
+	}
+	return s.keyError(verb, key, err)
 }
 
 // keyError names the operation and its key in err, unless err is nil.

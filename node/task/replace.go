@@ -14,9 +14,12 @@ import (
 // If [Set.Put] would refuse any key or value, Replace changes nothing. Otherwise it is not atomic:
 // after an error, some keys may have changed, and the call can be repeated. Concurrent calls with
 // different lists can leave a mixture until the next call, so call Replace on one node at a time, as
-// under node.Shard.Lead.
+// [Set.Sync] does.
 func (s *Set[T]) Replace(ctx context.Context, tasks map[string]T) error {
 	l := s.local
+	if err := l.awaitOpen(ctx); err != nil {
+		return fmt.Errorf("replace task set %q: %w", l.name, err)
+	}
 	byShard := make([]map[string][]byte, l.shards)
 	for i := range byShard {
 		byShard[i] = map[string][]byte{}

@@ -39,10 +39,13 @@ type localSet struct {
 	log       hclog.Logger
 	name      string
 	prefix    string // of the tasks' records
-	shards    int
+	shards    int    // 0 until opened has fired
 	store     *taskstore.Store
 	keeper    *definitions.Keeper
 	nodeTasks *bridge.Tasks
+
+	opening sync.Once
+	opened  syncx.Signal // fires once the set is known to exist
 
 	placement atomic.Pointer[placement] // nil until it is known
 	replaced  syncx.Notifier            // fires when placement changes
@@ -64,7 +67,7 @@ type localSet struct {
 // Open waits for a quorum until ctx ends, and ctx bounds only that wait. It returns node.ErrInvalid
 // for a bad argument or options that do not fit together, and otherwise the errors of node.Shard.Put.
 // It can be repeated after any error. If the shard with the sets' definitions stays without a quorum,
-// Open takes the definition from another node that has opened the set.
+// Open takes the definition from another node that has opened the set. [New] does not wait.
 func Open[T any](ctx context.Context, n *node.Node, name string, opts *Options) (*Set[T], error) {
 	o := *cmp.Or(opts, &Options{})
 	var borrowed []byte
@@ -77,20 +80,29 @@ func Open[T any](ctx context.Context, n *node.Node, name string, opts *Options) 
 	}
 	local := openLocal(n, name)
 	local.borrow(borrowed)
+	return newHandle[T](local, o), nil
+}
+
+func newHandle[T any](local *localSet, o Options) *Set[T] {
 	codec.WarnOfDropped[T](nil, local.log, "value")
-	return &Set[T]{local: local, opts: o.withDefaults()}, nil
+	return &Set[T]{local: local, opts: o.withDefaults()}
+}
+
+// localOf returns the node's state for a set that may not exist yet.
+func localOf(n *node.Node, name string) *localSet {
+	return bridge.NamedOf[localSet](n).Add(name, &localSet{
+		n: n, rt: bridge.Of(n).Runtime, log: n.Logger().With("set", name),
+		name: name, prefix: keyspace.Tasks(name),
+		store: taskstore.New(n, name), nodeTasks: bridge.TasksOf(n),
+		keeper: &definitions.Keeper{Node: n, Shard: n.Shard(keyspace.TaskSets), Key: keyspace.TaskSets + name},
+	})
 }
 
 // openLocal returns the node's state for a set that exists.
 func openLocal(n *node.Node, name string) *localSet {
-	fresh := &localSet{
-		n: n, rt: bridge.Of(n).Runtime, log: n.Logger().With("set", name),
-		name: name, prefix: keyspace.Tasks(name), shards: countShards(n),
-		store: taskstore.New(n, name), nodeTasks: bridge.TasksOf(n),
-		keeper: &definitions.Keeper{Node: n, Shard: n.Shard(keyspace.TaskSets), Key: keyspace.TaskSets + name},
-	}
-	s := bridge.NamedOf[localSet](n).Add(name, fresh)
-	if s == fresh {
+	s := localOf(n, name)
+	s.opening.Do(func() {
+		s.shards = countShards(n)
 		s.nodeTasks.AddSet(name, s.stats)
 		bridge.AwaitOnStop(n, s.awaitLeftovers)
 		n.AddDrainCheck(s.checkLeftovers)
@@ -98,7 +110,8 @@ func openLocal(n *node.Node, name string) *localSet {
 		_, _ = n.Answer(definitionTopic+name, s.lendDefinition)
 		s.rt.Tasks.Go(s.followPlacement) // Stops with the node.
 		s.rt.Tasks.Go(s.followHolders)   // Stops with the node.
-	}
+		s.opened.Fire()
+	})
 	return s
 }
 

@@ -11,6 +11,7 @@ import "strings"
 //	oarlock/taskpause/SET/          in each shard, a marker that is written when a pause begins or ends
 //	oarlock/taskgate/SET            in each shard, the placement that may run tasks, and the lock on it
 //	oarlock/taskepoch/SET/TOKEN     the lock that gives tokens to the runs under the hold with that token
+//	oarlock/tasksync/SET            the election of the node that runs Set.Sync, in the shard of SET
 //	oarlock/taskplan/SET/           with PerKey, the election of the planner, in the shard of SET
 //	oarlock/taskplan/SET/worker/ID  with PerKey, the registration of a node
 //	oarlock/taskplan/SET/key/KEY    with PerKey, the assignment of a key
@@ -34,6 +35,9 @@ func TaskPauses(set string) string { return taskPauses + set + "/" }
 
 // TaskEpochs returns the prefix of a set's epoch locks.
 func TaskEpochs(set string) string { return Prefix + "taskepoch/" + set + "/" }
+
+// TaskSync returns the name of the election of Set.Sync.
+func TaskSync(set string) string { return Prefix + "tasksync/" + set }
 
 // TaskPlan returns the prefix of TaskWorkers and TaskAssignments.
 func TaskPlan(set string) string { return taskPlans + set + "/" }
