@@ -27,7 +27,8 @@ type App struct {
 	Mux *http.ServeMux
 	// Server serves Mux. Set its TLSConfig to serve HTTPS and HTTP/2 at --http. Middleware that wraps its
 	// Handler sees the client's connection, and runs on both nodes of a forwarded request; see [App.Use].
-	// A shutdown ends WebSockets and event streams. Use RegisterOnShutdown to end other streams.
+	// A shutdown ends WebSockets, and event streams that answer a GET. Use RegisterOnShutdown to end
+	// other streams.
 	Server *http.Server
 	// Log is the logger to which the node writes too.
 	Log *slog.Logger

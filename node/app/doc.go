@@ -31,7 +31,7 @@
 //  1. /readyz fails, and responses ask clients to close their connections. Everything keeps working
 //     for --shutdown-delay.
 //  2. The node hands its work over, and still serves calls.
-//  3. WebSockets and event streams end, and the HTTP server finishes its other requests.
+//  3. WebSockets and the event streams of GET requests end, and other requests finish.
 //  4. The context of the [SetupFunc] and of [App.Go] ends, and the functions of Go return.
 //  5. The node shuts down.
 package app
