@@ -16,6 +16,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 // contentPolicy lets a page load only the handler's own files. See also fromHandler.
@@ -91,7 +92,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header.Set("Referrer-Policy", "same-origin")
 	header.Set("Content-Security-Policy", contentPolicy)
 	if r.Method == http.MethodGet {
-		r = r.WithContext(context.WithValue(r.Context(), ownRead{}, true))
+		r = r.WithContext(context.WithValue(base.InBackground(r.Context()), ownRead{}, true))
 	}
 
 	c := &call{handler: h, w: w, r: r, token: tokenBesidePassword(r)}

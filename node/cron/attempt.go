@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
@@ -114,7 +115,7 @@ func (r *runner) call(ctx context.Context, job Job) (err error) {
 		ctx, cancel = context.WithTimeout(ctx, r.opts.Timeout)
 		defer cancel()
 	}
-	return r.fn(ctx, job)
+	return r.fn(base.InForeground(ctx), job)
 }
 
 // finish records the result of the function, and returns the error for Options.AfterAttempt.

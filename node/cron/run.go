@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/definitions"
@@ -34,7 +35,7 @@ const retryDelay = time.Second
 func Run(ctx context.Context, n *node.Node, name string, s Schedule, o *Options, fn func(context.Context, Job) error) error {
 	r, err := newRunner(n, name, s, o, fn)
 	if err == nil {
-		err = r.run(ctx)
+		err = r.run(base.InBackground(ctx))
 	}
 	return fmt.Errorf("cron %q: %w", name, err)
 }

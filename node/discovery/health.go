@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 // errBadCheck marks a check that can never pass, which ends Register.
@@ -122,7 +124,7 @@ func (m *monitor) check(ctx context.Context) error {
 		if !overdue {
 			result := make(chan error, 1)
 			m.pending = result
-			go func() { result <- m.opts.Check(ctx) }() // stops when the check returns
+			go func() { result <- m.opts.Check(base.InForeground(ctx)) }() // stops when the check returns
 		}
 		select {
 		case err := <-m.pending:

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
@@ -52,7 +53,7 @@ func Watch(ctx context.Context, n *node.Node, name string, opts *WatchOptions) (
 	if err != nil {
 		return nil, fmt.Errorf("watch service %s: %w", quote(name), err)
 	}
-	lifetime, stop := context.WithCancelCause(context.WithoutCancel(ctx))
+	lifetime, stop := context.WithCancelCause(base.InBackground(context.WithoutCancel(ctx)))
 	l := &List{
 		node:    n,
 		name:    name,

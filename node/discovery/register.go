@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
@@ -97,7 +98,7 @@ func Register(ctx context.Context, n *node.Node, s Service, opts *RegisterOption
 	}
 	r := &registrar{shard: n.Shard(s.Name), name: s.Name, value: value, opts: o.withDefaults(), reporter: newReporter(n, instance)}
 
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := context.WithCancelCause(base.InBackground(ctx))
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel(nil)

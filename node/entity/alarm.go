@@ -10,6 +10,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	delivery "github.com/oarlock/oarlock/node/internal/client/call"
 )
@@ -129,7 +130,7 @@ func (t *ownership) runAlarm(ctx context.Context, inv *invocation) error {
 	}
 	ctx, cancel := context.WithTimeout(delivery.InForward(ctx, t.draining), t.opts.AlarmTimeout)
 	defer cancel()
-	_, err := inv.invoke(ctx, *h)
+	_, err := inv.invoke(base.InForeground(ctx), *h)
 	return err
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/base"
 	delivery "github.com/oarlock/oarlock/node/internal/client/call"
 )
 
@@ -19,7 +20,7 @@ func (s *server) handle(ctx context.Context, key string, body []byte) ([]byte, e
 	}
 	q.Uncertain = q.Uncertain || delivery.Retried(ctx)
 	if len(q.Messages) > 0 {
-		return s.receive(ctx, key, q).MarshalVT()
+		return s.receive(base.InBackground(ctx), key, q).MarshalVT()
 	}
 	op := s.operation(q.Operation)
 	reply, err := s.answer(ctx, key, op, q)

@@ -155,7 +155,7 @@ func (r *reception) accept(a *activation, op *operation, i int) (change, error) 
 	}
 	inv, _ := a.newInvocation()
 	inv.id, inv.message, inv.request = m.Id, m, &pb.Request{Body: m.Body, Cause: m.Origin}
-	if _, err := inv.invoke(r.ctx, op.run); r.interrupted(err) && timeLeft(r.ctx) > 0 {
+	if _, err := inv.invoke(base.InForeground(r.ctx), op.run); r.interrupted(err) && timeLeft(r.ctx) > 0 {
 		return nil, errInterrupted
 	} else if err != nil && inv.lackedRoom {
 		return nil, rejection{base.Mark(err, errNeedsRoom)}

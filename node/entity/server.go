@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/pool"
 )
@@ -65,6 +66,7 @@ func newServer(k *kind) *server {
 }
 
 func (s *server) serve(ctx context.Context) error {
+	ctx = base.InBackground(ctx)
 	s.dispatcher = newDispatcher(ctx, s)
 	defer s.dispatcher.close()
 	unregister, err := s.register()

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
@@ -43,7 +44,7 @@ func New(n *node.Node, o *Options) *Collector {
 	if o != nil && o.Wait > 0 {
 		c.wait = o.Wait
 	}
-	c.ctx, c.cancel = context.WithCancel(context.WithValue(context.Background(), ownCall{}, true))
+	c.ctx, c.cancel = context.WithCancel(context.WithValue(base.InBackground(context.Background()), ownCall{}, true))
 	c.removers = []func(){n.AddObserver(c.events.observer()), bridge.Of(n).Forwards.Observe(c.events.forwardObserver())}
 	return c
 }
