@@ -236,7 +236,7 @@ var levels = [][]string{
 // features lists the public packages below node, each with the packages of node/internal that it and
 // its subpackages may import.
 var features = map[string][]string{
-	"node/admin":     {"taskstore", "bridge", "base/keyspace", "base/printable", "storage/writeback"},
+	"node/admin":     {"taskstore", "base", "bridge", "base/keyspace", "base/printable", "storage/writeback"},
 	"node/app":       {"base", "bridge", "client/forward", "base/printable", "base/syncx", "service", "service/settings"},
 	"node/call":      {"base", "client/call", "base/codec", "wire"},
 	"node/barrier":   {"definitions"},
@@ -244,12 +244,12 @@ var features = map[string][]string{
 	"node/cmd":       nil,
 	"node/crdt":      {"bridge", "base/syncx"},
 	"node/cron":      {"definitions", "base", "base/cronexpr", "base/syncx", "bridge"},
-	"node/discovery": {"bridge"},
+	"node/discovery": {"base", "bridge"},
 	"node/entity":    {"definitions", "base", "bridge", "client/call", "base/codec", "base/keyspace", "base/syncx"},
 	"node/fence":     nil,
 	"node/ids":       nil,
 	"node/limit":     {"bridge", "client/gcra", "client/ratelimit"},
-	"node/metrics":   {"bridge", "base/printable", "client/forward/hop"},
+	"node/metrics":   {"base", "bridge", "base/printable", "client/forward/hop"},
 	"node/nodetest":  {"storage/datadir", "env"}, // Package env has the tests' inspector.
 	"node/pool":      {"roster", "definitions", "base", "bridge", "client/call", "client/router", "cluster/assign", "base/syncx"},
 	"node/task":      {"roster", "taskstore", "definitions", "base", "bridge", "client/call", "client/forward/inflight", "cluster/assign", "base/codec", "base/hold", "base/keyspace", "base/printable", "base/syncx"},
