@@ -37,7 +37,7 @@ func (h *holder) detach(ctx context.Context) {
 	if h.detached.Load() || !syncx.Sleep(ctx, min(promptStop, h.runner.n.DrainTimeout()/4)) {
 		return
 	}
-	err := h.runner.retry(ctx, "lock the keys of stopping tasks", h.lockKeys)
+	err := h.runner.retry(base.InBackground(ctx), "lock the keys of stopping tasks", h.lockKeys)
 	if err == nil && h.hold.Check() == nil {
 		h.detached.Store(true)
 	}
