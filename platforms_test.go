@@ -17,7 +17,7 @@ import (
 )
 
 // TestPlatforms type-checks the module, its tests and its dependencies for each platform in the
-// table of docs/embedding.md. It works from source and generates no code, which is many times
+// table of docs/platforms.md. It works from source and generates no code, which is many times
 // cheaper than go vet with a cold cache. OARLOCK_PLATFORMS is "docs", or a list such as
 // "linux/386 netbsd/amd64".
 func TestPlatforms(t *testing.T) {
@@ -32,20 +32,20 @@ func TestPlatforms(t *testing.T) {
 	for _, p := range platforms {
 		t.Run(p, func(t *testing.T) {
 			goos, goarch, _ := strings.Cut(p, "/")
-			c.check(t, goos, goarch)
+			c.check(t, goos, goarch, "./node")
 		})
 	}
 }
 
 // documentedPlatforms returns the platforms in the rows "Production" and "Development".
 func documentedPlatforms(t *testing.T) []string {
-	page, err := os.ReadFile("docs/embedding.md")
+	page, err := os.ReadFile("docs/platforms.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	rows := regexp.MustCompile(`(?m)^\| (Production|Development) .*$`).FindAllString(string(page), -1)
 	if len(rows) != 2 {
-		t.Fatalf("got %d rows of platforms in docs/embedding.md, want 2", len(rows))
+		t.Fatalf("got %d rows of platforms in docs/platforms.md, want 2", len(rows))
 	}
 	return regexp.MustCompile(`\w+/\w+`).FindAllString(strings.Join(rows, " "), -1)
 }
@@ -65,9 +65,11 @@ type sourcePackage struct {
 	Error           *struct{ Err string }
 }
 
-func (c typeChecker) check(t *testing.T, goos, goarch string) {
+// check type-checks the module in the working directory. Of other modules, it checks the function
+// bodies only in the dependencies of the package service.
+func (c typeChecker) check(t *testing.T, goos, goarch, service string) {
 	linked := map[string]bool{} // what a service links; other dependencies serve only the tests
-	for _, p := range listFor(t, goos, goarch, "./node") {
+	for _, p := range listFor(t, goos, goarch, service) {
 		linked[p.ImportPath] = !p.Standard
 	}
 	done := map[string]*types.Package{"unsafe": types.Unsafe}

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// With the replace directives of embedding.md, a service builds and forms a cluster, although it
+// With the replace directives of platforms.md, a service builds and forms a cluster, although it
 // requires a later Pebble v1 and uses a fork of memberlist.
 func TestEmbedding_Replacements(t *testing.T) {
 	if os.Getenv("OARLOCK_NIGHTLY") != "1" {
@@ -28,7 +28,7 @@ func TestEmbedding_Replacements(t *testing.T) {
 	}
 	mod := "module service\nrequire github.com/cockroachdb/pebble v1.1.5\n" +
 		"require github.com/oarlock/oarlock v0.0.0\nreplace github.com/oarlock/oarlock => " + strconv.Quote(root) + "\n"
-	for _, line := range regexp.MustCompile(`(?m)^(replace|go) \S*\..*\n`).FindAllString(read("../go.mod")+read("embedding.md"), -1) {
+	for _, line := range regexp.MustCompile(`(?m)^(replace|go) \S*\..*\n`).FindAllString(read("../go.mod")+read("platforms.md"), -1) {
 		mod += line
 	}
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-mod=mod", ".")

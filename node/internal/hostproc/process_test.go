@@ -129,7 +129,7 @@ func TestImport_DefaultServeMux(t *testing.T) {
 	} {
 		_, pattern := http.DefaultServeMux.Handler(httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
 		if got := pattern != ""; got != want {
-			t.Errorf("%s: got registered %v, want %v: update docs/embedding.md", path, got, want)
+			t.Errorf("%s: got registered %v, want %v: update docs/platforms.md", path, got, want)
 		}
 	}
 }
