@@ -29,6 +29,7 @@ const (
 	stepDemand
 	stepHandOver
 	stepMoves
+	stepPutOne
 )
 
 // timedPuts is the number of tasks whose start is timed.
@@ -69,6 +70,7 @@ type child struct {
 	setting          setting
 	set              *task.Set[tenant]
 	running, started atomic.Int64
+	puts             atomic.Int64 // of stepPutOne
 
 	mu      sync.Mutex // guards delays and changes
 	delays  []float64
@@ -91,6 +93,8 @@ func (c *child) handle(q request) (r reply, err error) {
 		for i := 0; i < timedPuts && err == nil; i++ {
 			err = c.set.Put(c.ctx, fmt.Sprint("timed-", i), tenant{PutAt: time.Now()})
 		}
+	case stepPutOne:
+		err = c.set.Put(c.ctx, fmt.Sprint("single-", c.puts.Add(1)), tenant{})
 	case stepCount:
 		c.mu.Lock()
 		defer c.mu.Unlock()

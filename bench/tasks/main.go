@@ -2,7 +2,8 @@
 // starts, its pause in a planned move, and the time until all tasks run again after a process is killed.
 //
 // Each round starts a new cluster for each size and placement. Memory and CPU time are the growth in all
-// processes from the call of Run until the tasks are balanced. A task only waits for its end.
+// processes from the call of Run until the tasks are balanced. A task only waits for its end. With PerKey,
+// the CPU time of a Put or a move is that of all processes, less what they use while idle.
 package main
 
 import (
@@ -70,7 +71,7 @@ type options struct {
 }
 
 func main() {
-	o := options{tasks: sizes{10000, 100000}, perKey: sizes{1000, 10000}, onDemand: sizes{1000}}
+	o := options{tasks: sizes{10000, 100000}, perKey: sizes{100, 10000}, onDemand: sizes{1000}}
 	flag.Var(&o.tasks, "tasks", "numbers of tasks, separated by commas; empty for none")
 	flag.Var(&o.perKey, "per-key", "numbers of tasks with PerKey")
 	flag.Var(&o.onDemand, "on-demand", "numbers of tasks that start on demand")

@@ -25,6 +25,7 @@ type cluster struct {
 	binary, dir string
 	addrs       []string // of the first processes, and of one more without replicas
 	setting     setting
+	tasks       int // in the set now
 	out         *figures
 	err         error
 }
@@ -42,7 +43,7 @@ func measure(ctx context.Context, binary string, s setting, round int, out *figu
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	c := &cluster{binary: binary, dir: dir, setting: s, out: out}
+	c := &cluster{binary: binary, dir: dir, setting: s, tasks: s.Tasks, out: out}
 	defer c.Close()
 	for _, port := range ports {
 		c.addrs = append(c.addrs, proc.Loopback(port))
@@ -59,9 +60,11 @@ func measure(ctx context.Context, binary string, s setting, round int, out *figu
 		c.start(ctx, processes)
 		c.measureMoves("a node joins", stepRun, processes)
 		c.measureMoves("a node hands over", stepHandOver, (round+1)%processes)
+		c.measureSinglePuts()
 	}
 	c.ask(stepPut, 0)
-	out.addDelays("Put to start", c.awaitRunning(s.Tasks+timedPuts, 0).Delays)
+	c.tasks += timedPuts
+	out.addDelays("Put to start", c.awaitRunning(c.tasks, 0).Delays)
 	c.measureKill(round % processes)
 	return c.err
 }
@@ -87,12 +90,15 @@ func (c *cluster) measureStart() {
 func (c *cluster) measureMoves(name string, s step, child int) {
 	c.ask(stepMoves, c.Running()...)
 	started := c.ask(stepCount, c.Running()...).Started
-	began := time.Now()
-	c.ask(s, child)
-	for c.err == nil && c.ask(stepCount, c.Running()...).Started == started { // The first move may take a while.
-		time.Sleep(10 * time.Millisecond)
-	}
-	c.awaitRunning(c.setting.Tasks, settleTime)
+	var began time.Time
+	cpu := c.extraCPU(c.Running(), func() {
+		began = time.Now()
+		c.ask(s, child)
+		for c.err == nil && c.ask(stepCount, c.Running()...).Started == started { // The first move may take a while.
+			time.Sleep(10 * time.Millisecond)
+		}
+		c.awaitRunning(c.tasks, settleTime)
+	})
 	changes := c.ask(stepMoves, c.Running()...).Changes
 	if len(changes) == 0 {
 		c.err = cmp.Or(c.err, fmt.Errorf("%s, but no task moves", name))
@@ -109,18 +115,26 @@ func (c *cluster) measureMoves(name string, s step, child int) {
 		}
 	}
 	c.out.add(name+": moves", float64(len(pauses)))
+	c.out.add(name+": CPU of a move, ms", cpu/float64(len(pauses)))
 	c.out.add(name+": all have moved, s", changes[len(changes)-1].At.Sub(began).Seconds())
 	c.out.addDelays(name+": pause of a key", pauses)
 }
 
 func (c *cluster) measureKill(victim int) {
-	if c.ask(stepCount, victim).Running == 0 {
+	lost := c.ask(stepCount, victim).Running
+	if lost == 0 {
 		c.err = cmp.Or(c.err, fmt.Errorf("process %d runs no task", victim))
 	}
-	began := time.Now()
-	c.Kill(victim)
-	c.awaitRunning(c.setting.Tasks+timedPuts, 0)
-	c.out.add("all run after a kill, s", time.Since(began).Seconds())
+	survivors := slices.DeleteFunc(c.Running(), func(i int) bool { return i == victim })
+	cpu := c.extraCPU(survivors, func() {
+		began := time.Now()
+		c.Kill(victim)
+		c.awaitRunning(c.tasks, 0)
+		c.out.add("all run after a kill, s", time.Since(began).Seconds())
+	})
+	if c.setting.PerKey {
+		c.out.add("a node is killed: CPU of a move, ms", cpu/float64(lost))
+	}
 }
 
 // start starts children, and waits until they have opened the set.
