@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 
 	"github.com/cespare/xxhash/v2"
@@ -11,6 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/client/router"
+	"github.com/oarlock/oarlock/node/internal/cluster/assign"
 )
 
 // CallTarget makes a Pool a target for package node/call.
@@ -93,6 +95,11 @@ func (r route) Workers(yield func(id string, format uint32) bool) {
 			return
 		}
 	}
+}
+
+// LacksRoom reports whether the plan leaves some partition without a worker. Package task uses it.
+func (r route) LacksRoom() bool {
+	return slices.ContainsFunc(r.view.Load().table, func(s assign.Slot) bool { return s.Worker == "" })
 }
 
 func (r route) Join() (leave func(), err error) {

@@ -22,9 +22,10 @@ func (s *Set[T]) Resume(ctx context.Context, key string) error {
 // Restart stops a key's run as a new value would, and starts the next run when that run has returned.
 // It also ends the backoff of a failing task. A paused key stays paused. Restart does not wait.
 //
-// If the run is already stopping, Restart fences it once it is overdue, which node.Node.Health
-// reports. The next run then starts although the function has not returned. The fenced run's
-// [Task.Check] and guarded writes fail, and nothing waits for it any more.
+// Restart fences every run of the key that is already stopping or lost, once that run is overdue, which
+// node.Node.Health reports. The next run then starts although the function has not returned. The fenced
+// run's [Task.Check] and guarded writes fail, and nothing waits for it any more. A partitioned node
+// carries out the restart when it returns within a day.
 //
 // The errors are those of [Set.Pause], but Restart works at every format.
 func (s *Set[T]) Restart(ctx context.Context, key string) error {

@@ -2,8 +2,6 @@ package task
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -11,7 +9,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/pool"
@@ -19,7 +16,7 @@ import (
 
 // Shards and partitions go to every node that runs any work on them. If such a node does not run
 // this set, as beside a canary, its keys run nowhere. The leader of the set's election looks for
-// those nodes.
+// those nodes, and for partitions that have no node.
 
 const (
 	// coveragePause is the least time between two checks. A node is reported if both find it, so that a
@@ -35,13 +32,18 @@ const (
 func (s *localSet) watchCoverage(ctx context.Context) {
 	defer s.rt.Failures.SetWarning(s.workOf(""), "")
 	var suspects []string
+	lackedRoom := false
 	for syncx.Sleep(ctx, coveragePause) {
 		moved := s.rerouted.Next()
 		absent := s.notRunning(ctx, s.expectedNodes(ctx))
 		confirmed := slices.DeleteFunc(suspects, func(id string) bool { return !slices.Contains(absent, id) })
-		s.rt.Failures.SetWarning(s.workOf(""), s.coverageWarning(confirmed))
-		suspects = absent
-		if len(suspects) == 0 {
+		warning, lacksRoom := s.coverageWarning(confirmed), s.poolLacksRoom()
+		if lacksRoom && lackedRoom {
+			warning = fmt.Sprintf("the pool of task set %q has partitions without a worker, so their keys wait: add workers, or raise OwnOptions.Max", s.name)
+		}
+		s.rt.Failures.SetWarning(s.workOf(""), warning)
+		suspects, lackedRoom = absent, lacksRoom
+		if len(suspects) == 0 && !lacksRoom {
 			syncx.SleepOrWake(ctx, moved, coverageInterval)
 		}
 	}
@@ -71,13 +73,10 @@ func (s *localSet) expectedNodes(ctx context.Context) (ids []string) {
 func (s *localSet) notRunning(ctx context.Context, ids []string) []string {
 	var asking errgroup.Group
 	asking.SetLimit(maxAsking)
-	question, _ := json.Marshal(bridge.TaskQuestion{Keys: [][]byte{{}}}) // The empty key selects no task.
+	question := bridge.TaskQuestion{Keys: [][]byte{{}}} // The empty key selects no task.
 	for i, id := range ids {
 		asking.Go(func() error { // Stops at the request timeout.
-			var a bridge.TaskAnswer
-			answer, err := s.n.Ask(ctx, id, bridge.TaskTopic(s.name), question)
-			absent := errors.Is(err, node.ErrNotFound) || json.Unmarshal(answer, &a) == nil && a.NotRunning
-			if !absent {
+			if a, err := s.ask(ctx, id, question); err != nil || !a.NotRunning {
 				ids[i] = ""
 			}
 			return nil
@@ -103,10 +102,18 @@ func (s *localSet) coverageWarning(ids []string) string {
 	return fmt.Sprintf("task set %q does not run on node %s, so the keys that are placed there wait: run the set on every node, or use PerKey", s.name, nodes)
 }
 
+// A poolRoute is what the route of a pool offers beyond call.Route.
+type poolRoute interface {
+	Workers(yield func(id string, format uint32) bool)
+	LacksRoom() bool
+}
+
+func (s *localSet) poolLacksRoom() bool {
+	p := s.placement.Load()
+	return p != nil && p.pool != nil && p.route.(poolRoute).LacksRoom()
+}
+
 // workersOf yields the UUIDs of a pool's workers, each with the newest format that it supports.
 func workersOf(p *pool.Pool) iter.Seq2[string, uint32] {
-	type roster interface {
-		Workers(yield func(id string, format uint32) bool)
-	}
-	return routeOf(nil, p).(roster).Workers
+	return routeOf(nil, p).(poolRoute).Workers
 }

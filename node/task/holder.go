@@ -156,6 +156,12 @@ func (h *holder) allSupervisors() []*supervisor {
 	return slices.Collect(maps.Values(h.supervisors))
 }
 
+func (h *holder) storedKeys() []string {
+	h.mirror.mu.Lock()
+	defer h.mirror.mu.Unlock()
+	return slices.Collect(maps.Keys(h.bucket.records))
+}
+
 // recordLocked returns the key's record, with the pauses that apply only to this node.
 func (h *holder) recordLocked(key string) taskstore.Record {
 	record := h.bucket.records[key]
@@ -193,6 +199,7 @@ func (h *holder) reconcileLocked(key string) {
 // superviseLocked starts a supervisor. A nil value runs the key on demand.
 func (h *holder) superviseLocked(key string, value []byte) {
 	s := &supervisor{holder: h, key: key, value: value, lockedByFormer: h.lockedKeys[key]}
+	s.revision = max(h.mirror.revision, h.mirror.lastRestart)
 	s.attempts = h.runner.rt.Failures.Track(h.runner.workOf(key))
 	if value == nil {
 		s.demand = &demand{}

@@ -2,19 +2,11 @@ package task
 
 import (
 	"context"
-	"errors"
 	"sync"
 
-	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/taskstore"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
-
-// maxClaims is how many keys a worker claims at a time. Each claim pauses its key, and the pauses
-// would lengthen each other if hundreds began at once.
-const maxClaims = 8
-
-var errCannotClaim = errors.New("this node is leaving, or does not follow the key's shard")
 
 // A moveState says how far a planned move to this node has come.
 type moveState int
@@ -22,7 +14,7 @@ type moveState int
 const (
 	// preparing: the plan names this node as the next, and Options.Prepare has not returned.
 	preparing moveState = iota
-	// claiming: this node writes itself into the plan as the holder.
+	// claiming: this node waits for a place to start, and writes itself into the plan as the holder.
 	claiming
 	// claimed: the plan names this node as the holder. The move only keeps the context of Prepare.
 	claimed
@@ -30,13 +22,18 @@ const (
 
 // An incomingMove is the planned move of one key to this node.
 type incomingMove struct {
+	key         string
+	claimed     syncx.Signal // fires with the state of that name
+	reservation reservation
+
 	state   moveState // guarded by incomingMoves.mu
 	lastRun *run      // the latest run that may use what was prepared; guarded by incomingMoves.mu
 	cancel  context.CancelFunc
 }
 
 type incomingMoves struct {
-	preparing, claiming limit
+	preparing limit // the calls of Options.Prepare
+	reserving limit // the moves from their request for a place until their runs have a place
 
 	mu    sync.Mutex               // guards byKey
 	byKey map[string]*incomingMove // nil once the worker has stopped
@@ -48,6 +45,7 @@ func (w *worker) followAssignment(key string) {
 		h.reconcile(key)
 	}
 	w.updateMove(key)
+	w.keyChanged(key)
 }
 
 func (w *worker) updateMove(key string) {
@@ -60,16 +58,18 @@ func (w *worker) updateMove(key string) {
 		return
 	case assignment.Holder == self && m.state != preparing:
 		m.state = claimed
+		m.claimed.Fire()
 	default:
 		w.endMoveLocked(m)
 		delete(w.incoming.byKey, key)
 	}
 	if assignment.Next == self && w.incoming.byKey != nil {
 		ctx, cancel := context.WithCancel(context.WithoutCancel(w.life))
-		m := &incomingMove{cancel: cancel}
+		m := &incomingMove{key: key, cancel: cancel}
 		w.incoming.byKey[key] = m
 		w.background.Go(func() { // Stops with ctx, once Prepare has returned.
-			defer w.claim(ctx, key, m) // Prepare may end the goroutine.
+			defer w.claim(ctx, m) // Prepare may end the goroutine.
+			defer w.markPrepared(m)
 			w.prepare(ctx, key)
 		})
 	}
@@ -84,12 +84,14 @@ func (w *worker) endMoves() {
 	w.incoming.byKey = nil
 }
 
-// keepPrepared makes the context of a finished Prepare outlast a run of its key.
-func (w *worker) keepPrepared(r *run) {
+// completeMove gives a run the place that its key's move has reserved, and makes the context of Prepare
+// outlast the run.
+func (w *worker) completeMove(r *run) {
 	w.incoming.mu.Lock()
 	defer w.incoming.mu.Unlock()
 	if m := w.incoming.byKey[r.supervisor.key]; m != nil && m.state != preparing {
 		m.lastRun = r
+		r.reservation = &m.reservation
 	}
 }
 
@@ -114,6 +116,7 @@ func (w *worker) prepare(ctx context.Context, key string) {
 		return
 	}
 	defer w.incoming.preparing.release()
+	defer w.stalls.prepare.begin(ctx)()
 	err := errExited
 	defer func() {
 		if p := recover(); p != nil {
@@ -126,34 +129,8 @@ func (w *worker) prepare(ctx context.Context, key string) {
 	err = w.opts.Prepare(base.InForeground(ctx), key)
 }
 
-// claim makes this node the key's holder in the plan, unless the move is called off.
-func (w *worker) claim(ctx context.Context, key string, m *incomingMove) {
+func (w *worker) markPrepared(m *incomingMove) {
 	w.incoming.mu.Lock()
+	defer w.incoming.mu.Unlock()
 	m.state = claiming
-	w.incoming.mu.Unlock()
-	for ctx.Err() == nil {
-		stored := w.plan.assignment(key)
-		if stored.Next != w.n.ID() {
-			return
-		}
-		_ = w.retry(ctx, "claim a key", func(ctx context.Context) error { return w.tryClaim(ctx, key, stored.revision) })
-	}
-}
-
-// tryClaim replaces the assignment with the given revision, and waits until the plan has a newer
-// assignment.
-func (w *worker) tryClaim(ctx context.Context, key string, revision node.Revision) error {
-	if err := w.incoming.claiming.acquire(ctx); err != nil {
-		return err
-	}
-	defer w.incoming.claiming.release()
-	if w.member.Leaving() || w.life.Err() != nil || w.holderOf(key) == nil {
-		return errCannotClaim
-	}
-	var txn node.Txn
-	w.addAssignment(&txn, key, revision, taskstore.Assignment{Holder: w.n.ID()})
-	if _, err := w.store.PlanShard().Txn(ctx, txn); err != nil {
-		return err
-	}
-	return w.plan.await(ctx, func() bool { return w.plan.assignments[key].revision != revision })
 }

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
 	"strings"
 
+	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
@@ -31,6 +33,7 @@ func (s *localSet) answer(_ context.Context, _ string, question []byte) ([]byte,
 		a = s.count()
 	}
 	a.Failing, a.NotRunning = len(failing), !s.running.Load()
+	a.Candidacy = new(s.candidacy())
 	for key := range keys {
 		if len(a.Tasks) >= limit {
 			break
@@ -42,6 +45,20 @@ func (s *localSet) answer(_ context.Context, _ string, question []byte) ([]byte,
 		}
 	}
 	return json.Marshal(a)
+}
+
+// ask puts a question to a node. If the node does not know the set, the answer is that the node
+// does not run the set.
+func (s *localSet) ask(ctx context.Context, id string, q bridge.TaskQuestion) (a bridge.TaskAnswer, _ error) {
+	question, _ := json.Marshal(q) // Bytes and integers always encode.
+	answer, err := s.n.Ask(ctx, id, bridge.TaskTopic(s.name), question)
+	if errors.Is(err, node.ErrNotFound) || errors.Is(err, errors.ErrUnsupported) {
+		return bridge.TaskAnswer{NotRunning: true}, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(answer, &a)
+	}
+	return a, err
 }
 
 // A failingList caches the sorted keys that keep failing, so that each page of a listing need not

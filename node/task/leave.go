@@ -10,6 +10,9 @@ import (
 	"github.com/oarlock/oarlock/node/internal/roster"
 )
 
+// maxPlaceWait is how long a stop waits for the next claim under Options.MaxStarting.
+const maxPlaceWait = time.Minute
+
 // handOver leaves if another worker stays. Otherwise this worker serves until Node.Shutdown.
 func (w *worker) handOver(ctx context.Context) error {
 	if !w.offerKeys(ctx) {
@@ -40,29 +43,42 @@ func (w *worker) offerKeys(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(session.Context(ctx), w.claimTime(ctx))
 	defer cancel()
-	for w.plan.anyStays() {
+	stalled := time.AfterFunc(w.claimPatience(), cancel)
+	defer stalled.Stop()
+	for last := 0; w.plan.anyStays(); {
 		changed := w.plan.changed.Next()
-		if w.plan.holds(w.hasNoKeysLocked) || !syncx.SleepOrWake(ctx, changed, retryInterval) {
+		held := w.plan.heldBy(w.n.ID())
+		if held < last {
+			stalled.Reset(w.claimPatience())
+		}
+		last = held
+		if held == 0 || !syncx.SleepOrWake(ctx, changed, retryInterval) {
 			return true
 		}
 	}
 	return false
 }
 
-func (w *worker) hasNoKeysLocked() bool { return w.plan.held[w.n.ID()] == 0 }
-
 // claimTime returns how long a stop may wait for other workers to claim the keys. It leaves the
 // tasks their time to stop, but takes a quarter of a deadline that is too short for both.
 func (w *worker) claimTime(ctx context.Context) time.Duration {
-	wait := syncx.Never
-	if w.opts.Prepare == nil {
-		wait = w.n.DrainTimeout()
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return syncx.Never
 	}
-	if deadline, ok := ctx.Deadline(); ok {
-		left := time.Until(deadline)
-		wait = min(wait, max(left-w.stopTimes().total(), left/4))
+	left := time.Until(deadline)
+	return max(left-w.stopTimes().total(), left/4)
+}
+
+// claimPatience returns how long a stop waits while no key is claimed.
+func (w *worker) claimPatience() time.Duration {
+	switch {
+	case w.opts.Prepare != nil:
+		return syncx.Never
+	case w.opts.MaxStarting > 0:
+		return max(w.n.DrainTimeout(), maxPlaceWait)
 	}
-	return wait
+	return w.n.DrainTimeout()
 }
 
 // leave stops the remaining tasks and ends the registration, upon which their keys move unprepared.

@@ -2,8 +2,6 @@ package task
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"strings"
 	"sync"
 
@@ -31,10 +29,11 @@ type mirror struct {
 	markerReads  *syncx.SharedCall[node.Revision]
 	lockListings *syncx.SharedCall[[]string]
 
-	mu       sync.Mutex // guards the fields below, the buckets, and the supervisors of their holders
-	revision node.Revision
-	buckets  map[int]*bucket
-	draining map[*holder]struct{} // the holders that have stopped, and still have supervisors
+	mu          sync.Mutex // guards the fields below, the buckets, and the supervisors of their holders
+	revision    node.Revision
+	lastRestart node.Revision // the newest that was carried out, which can be ahead of revision
+	buckets     map[int]*bucket
+	draining    map[*holder]struct{} // the holders that have stopped, and still have supervisors
 }
 
 // A bucket has the keys of a shard, or of one of the partitions that the pool was created with. The
@@ -71,7 +70,9 @@ func (m *mirror) close() {
 
 // follow enters the gate and applies changes. It leaves the gate when the mirror is closed.
 func (m *mirror) follow() {
+	endWait := m.runner.stalls.gate.begin(m.life)
 	gate, err := m.runner.gateOf(m.shard).enter(m.life)
+	endWait()
 	if err != nil {
 		m.end(err)
 		return
@@ -85,23 +86,28 @@ func (m *mirror) follow() {
 }
 
 func (m *mirror) watch(ctx context.Context) error {
-	loaded := false
+	var marker node.Record // of the current revision or listing
 	for e, err := range m.shard.Watch(ctx, m.runner.prefix, &node.WatchOptions{Initial: true, Relist: true}) {
 		if err != nil {
 			return err
 		}
-		var value []byte
-		if e.Type == node.EventPut {
-			value = e.Record.Value
+		if e.Type != node.EventPut {
+			e.Record.Value = nil
 		}
-		if key := strings.TrimPrefix(e.Record.Key, m.runner.prefix); key != "" {
-			m.apply(key, taskstore.ParseRecord(value))
+		switch key := strings.TrimPrefix(e.Record.Key, m.runner.prefix); {
+		case key != "":
+			m.apply(key, taskstore.ParseRecord(e.Record.Value))
 			m.runner.placer.keyChanged(key)
-		} else if loaded && len(value) > 0 { // The marker names a key.
-			m.restart(string(value))
+		case e.Type == node.EventPut:
+			marker = e.Record
+		case e.Type == node.EventSynced && syncx.IsClosed(m.loaded.Done()):
+			if err := m.runner.retry(ctx, "list the restarts", m.applyStoredRestarts); err != nil {
+				return err
+			}
 		}
 		if !e.More {
-			loaded = true
+			m.applyMarker(marker)
+			marker = node.Record{}
 			m.advance(e.Revision)
 		}
 	}
@@ -119,20 +125,6 @@ func (m *mirror) apply(key string, record taskstore.Record) {
 	}
 	if h := b.holderOf(key); h != nil {
 		h.reconcileLocked(key)
-	}
-}
-
-// restart carries out Set.Restart for whatever this node has of the key.
-func (m *mirror) restart(key string) {
-	if r := m.runner.leftovers.of(key); r != nil { // Its own mirror may have ended.
-		r.supervisor.restart()
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, h := range slices.Concat(m.bucketOfLocked(key).holders, slices.Collect(maps.Keys(m.draining))) {
-		if s := h.supervisors[key]; s != nil {
-			s.restart()
-		}
 	}
 }
 

@@ -21,7 +21,8 @@ const (
 //
 // Pool and PerKey select other placements. If nodes differ in them, all nodes follow the node whose
 // [Set.Run] has run the longest. A rollout therefore changes the placement when the last old process
-// stops. All tasks then restart once, and their requests wait.
+// stops, or up to a minute later if some node does not answer. All tasks then restart once, and their
+// requests wait.
 type Options struct {
 	// Pool runs the tasks on the workers of a pool instead of the owners of shards. The pool must
 	// have been created with a multiple of Config.Shards as its number of partitions.
@@ -59,6 +60,9 @@ type Options struct {
 	// MaxStarting limits how many of the set's tasks may be starting on this node, and separately how
 	// many calls of Prepare may run. A task has started once it calls [Task.Serve] or [Task.Started], or
 	// returns. Zero means no limit.
+	//
+	// First attempts go before retries. With PerKey, a planned move waits until the next node has a place
+	// for the key. node.Node.Health warns if tasks wait and no place becomes free for 30 s.
 	MaxStarting int
 }
 

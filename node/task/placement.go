@@ -3,7 +3,6 @@ package task
 import (
 	"context"
 	"errors"
-	"sync"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -58,44 +57,6 @@ func define(ctx context.Context, n *node.Node, name string, d taskstore.Definiti
 			return known, nil
 		}
 		syncx.Sleep(ctx, retryInterval) // If ctx ends, the next read reports its cause.
-	}
-}
-
-// propose stores d whenever this node leads the set's election, until ctx ends or the node stops.
-// Candidates lead in the order in which they campaigned. A rollout thus changes the definition once, and a
-// new release that keeps crashing never does.
-func (s *localSet) propose(ctx context.Context, d taskstore.Definition) {
-	err := s.n.Shard(keyspace.TaskSets).Lead(ctx, keyspace.TaskSets+s.name, func(ctx context.Context, _ *node.Leadership) error {
-		var storing sync.WaitGroup
-		defer storing.Wait()
-		storing.Go(func() { // Stops with ctx.
-			_ = s.retry(ctx, "store the placement", func(ctx context.Context) error { return s.storeDefinition(ctx, d) })
-		})
-		s.watchCoverage(ctx)
-		return nil
-	})
-	s.log.Debug("left the election of a task set", "err", err)
-}
-
-// storeDefinition stores what the cluster's format allows of d, and the rest once the format has
-// risen.
-func (s *localSet) storeDefinition(ctx context.Context, d taskstore.Definition) error {
-	key := keyspace.TaskSets + s.name
-	record, err := taskstore.GetOrZero(ctx, s.n.Shard(keyspace.TaskSets), key)
-	if err != nil {
-		return err
-	}
-	stored, _ := taskstore.ParseDefinition(record.Value) // A bad definition is replaced.
-	for {
-		stored = storable(s.n, d, stored)
-		if err := putUnless(ctx, s.n, stored, node.ValueIs(key, stored.Encode())); err != nil || stored == d {
-			return err
-		}
-		for storable(s.n, d, stored) == stored {
-			if !syncx.Sleep(ctx, legacyInterval) {
-				return context.Cause(ctx)
-			}
-		}
 	}
 }
 

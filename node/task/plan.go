@@ -36,9 +36,10 @@ type storedAssignment struct {
 // nodes which locks to request and where to send requests. A stale plan can delay a key, but not
 // run it twice.
 type plan struct {
-	set      *localSet
-	changed  syncx.Notifier
-	follower atomic.Pointer[worker] // nil unless this node runs the set
+	set            *localSet
+	changed        syncx.Notifier
+	workersChanged syncx.Notifier
+	follower       atomic.Pointer[worker] // nil unless this node runs the set
 
 	mu          sync.RWMutex // guards the fields below
 	revision    node.Revision
@@ -57,6 +58,7 @@ func newPlan(s *localSet) *plan {
 func (p *plan) reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.workersChanged.Notify()
 	p.revision, p.workerIDs = 0, nil
 	p.workers, p.assignments, p.held = map[string]registration{}, map[string]storedAssignment{}, map[string]int{}
 }
@@ -95,6 +97,7 @@ func (p *plan) apply(e node.Event) (key string) {
 			p.workers[id] = r
 		}
 		p.workerIDs = slices.Sorted(maps.Keys(p.workers))
+		p.workersChanged.Notify()
 	}
 	key, ok := strings.CutPrefix(e.Record.Key, keyspace.TaskAssignments(p.set.name))
 	if !ok {
@@ -121,35 +124,59 @@ func (p *plan) assignment(key string) storedAssignment {
 	return p.assignments[key]
 }
 
-// snapshot returns copies of the plan's records.
-func (p *plan) snapshot() (map[string]registration, map[string]storedAssignment) {
+// keys returns the keys that have an assignment.
+func (p *plan) keys() []string {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	return maps.Clone(p.workers), maps.Clone(p.assignments)
+	return slices.Collect(maps.Keys(p.assignments))
 }
 
-// holds evaluates a condition under p.mu.
-func (p *plan) holds(condition func() bool) bool {
+// heldBy returns the number of keys whose holder is the given node.
+func (p *plan) heldBy(id string) int {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	return condition()
+	return p.held[id]
 }
 
-// await waits until a condition holds under p.mu. It fails if ctx ends first.
-func (p *plan) await(ctx context.Context, condition func() bool) error {
+// reassign stores changes through a view of the plan's shard, and waits until the plan has them. If any
+// of the records has changed meanwhile, it stores nothing, and waits briefly for the plan to advance.
+func (p *plan) reassign(ctx context.Context, shard *node.Shard, changes []reassignment) error {
+	var txn node.Txn
+	for _, c := range changes {
+		name := keyspace.TaskAssignments(p.set.name) + c.key
+		op := node.DeleteOp(name)
+		if c.next.Holder != "" {
+			op = node.PutOp(name, c.next.Encode(), nil)
+		}
+		txn.If = append(txn.If, node.ModIs(name, c.revision))
+		txn.Then = append(txn.Then, op)
+	}
+	changed := p.changed.Next()
+	result, err := shard.Txn(ctx, txn)
+	if err != nil {
+		return err
+	}
+	if !result.Succeeded {
+		syncx.SleepOrWake(ctx, changed, retryInterval)
+		return nil
+	}
+	return p.awaitRevision(ctx, result.Revision)
+}
+
+// awaitRevision waits until the plan has reached a revision. It fails if ctx ends first.
+func (p *plan) awaitRevision(ctx context.Context, revision node.Revision) error {
 	for {
 		changed := p.changed.Next()
-		if p.holds(condition) {
+		p.mu.RLock()
+		reached := p.revision >= revision
+		p.mu.RUnlock()
+		if reached {
 			return nil
 		}
 		if err := syncx.Await(ctx, changed); err != nil {
 			return err
 		}
 	}
-}
-
-func (p *plan) awaitRevision(ctx context.Context, revision node.Revision) error {
-	return p.await(ctx, func() bool { return p.revision >= revision })
 }
 
 // registrations returns a copy of the registrations.

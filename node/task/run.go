@@ -37,6 +37,9 @@ type run struct {
 	cancel     context.CancelCauseFunc
 	stopping   syncx.Signal
 
+	reservation    *reservation // nil unless the key has come in a planned move
+	followsFailure bool
+
 	// These fields are guarded by supervisor.mu. Once the run has ended, lock, backoff and called are
 	// constant.
 	lock       *node.Lock // of the key; nil while the run needs none
@@ -66,7 +69,7 @@ func (r *run) awaitTurn() bool {
 	if s.demand != nil && s.await(r.ctx, func() bool { return s.demand.accepted }) != nil {
 		return false
 	}
-	if places.acquire(r.ctx) != nil {
+	if r.awaitPlace() != nil {
 		return false
 	}
 	s.mu.Lock()

@@ -65,7 +65,8 @@ func (s *Set[T]) Run(ctx context.Context, fn func(context.Context, *Task[T]) err
 		}
 		return fn(r.ctx, t)
 	}
-	c := &runCall{localSet: l, opts: s.opts, work: work, starting: newLimit(s.opts.MaxStarting), onDemand: newLimit(s.opts.MaxOnDemand)}
+	c := &runCall{localSet: l, opts: s.opts, work: work, stalls: newStalls(l), onDemand: newLimit(s.opts.MaxOnDemand)}
+	c.starting = newStartQueue(s.opts.MaxStarting, &c.stalls.place)
 	return c.runPlacements(base.InBackground(ctx))
 }
 
@@ -74,9 +75,10 @@ type runCall struct {
 	*localSet
 	opts       *Options
 	work       func(*run) error // decodes the value and calls the user's function
-	starting   limit            // see Options.MaxStarting
-	onDemand   limit            // see Options.MaxOnDemand
-	background sync.WaitGroup   // the goroutines that can outlast a runner
+	stalls     *stalls
+	starting   *startQueue    // see Options.MaxStarting
+	onDemand   limit          // see Options.MaxOnDemand
+	background sync.WaitGroup // the goroutines that can outlast a runner
 }
 
 // runPlacements works under each successive placement.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -52,6 +53,8 @@ type localSet struct {
 	runner    atomic.Pointer[runner]    // nil until Run has started
 	rerouted  syncx.Notifier            // fires when the holder of a key may have changed
 	running   atomic.Bool               // Run has been called and has not returned
+
+	candidateSince atomic.Pointer[time.Time] // nil unless the node campaigns in the set's election
 
 	placing    sync.Mutex             // held to change definition and placement
 	definition atomic.Pointer[[]byte] // the last known value of the stored definition

@@ -120,6 +120,7 @@ func (r *run) reportOverdue() {
 	s, runner := r.supervisor, r.runner()
 	runner.log.Warn("a task does not return after its context has ended", "key", s.key)
 	forget := runner.rt.Failures.Stuck(runner.workOf(s.key), errStuck)
+	defer s.followRestarts()()
 	select {
 	case <-r.stop.ended.Done():
 	case <-r.stop.fence.Done():

@@ -24,6 +24,7 @@ type supervisor struct {
 
 	mu        sync.Mutex // guards the fields below, and those that run and demand list
 	retired   bool
+	revision  node.Revision      // restarts up to this revision precede the supervisor, or were carried out
 	interrupt context.CancelFunc // ends a wait between runs; nil if there is none
 	attempts  base.Runs
 	current   *run // nil before the first run
@@ -65,6 +66,7 @@ func (s *supervisor) begin() *run {
 	}
 	defer s.mu.Unlock()
 	r.token = token
+	r.followsFailure = s.current != nil && s.current.failed()
 	r.repeated = s.current != nil && s.current.called
 	if lock != nil {
 		r.adoptLocked(lock)
@@ -89,10 +91,11 @@ func (s *supervisor) acquire(r *run) (_ node.Token, _ *node.Lock, err error) {
 	return runner.placer.authorize(r)
 }
 
-// persist repeats a step until it succeeds or the supervisor is retired.
+// persist repeats a wait for an earlier run until it succeeds or the supervisor is retired.
 func (s *supervisor) persist(what string, step func(context.Context) error) error {
 	ctx, cancel := s.untilRetired()
 	defer cancel()
+	defer s.holder.runner.stalls.formerRun.begin(ctx)()
 	return s.holder.runner.retry(ctx, what, step)
 }
 
@@ -161,16 +164,6 @@ func (s *supervisor) retireLocked(cause error) {
 		s.current.stopLocked(cause)
 	}
 	s.changed.Notify()
-}
-
-// restart retires the supervisor, and fences a run that was already stopping once that run is overdue.
-func (s *supervisor) restart() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if r := s.current; r != nil && r.stop != nil {
-		r.stop.fence.Fire()
-	}
-	s.retireLocked(ErrRestarted)
 }
 
 // liveRun returns the current run, or nil if it has ended.

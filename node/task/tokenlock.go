@@ -52,7 +52,7 @@ func (h *holder) tokenSince(mark uint64) (node.Token, error) {
 }
 
 func (h *holder) renewToken(ctx context.Context) error {
-	name := fmt.Sprintf("%s%020d", keyspace.TaskEpochs(h.runner.name), h.hold.Token())
+	name := fmt.Sprintf("%s%020d", keyspace.TaskTokenLocks(h.runner.name), h.hold.Token())
 	// The guards keep the token below that of the next holder.
 	next, err := h.guarded().RLock(ctx, name, nil)
 	if err != nil {

@@ -3,6 +3,7 @@ package task
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
@@ -21,19 +22,20 @@ type worker struct {
 	*runner
 	plan     *plan
 	incoming incomingMoves
+	claims   *claims
 
 	life     context.Context // ends when the worker stops its tasks
 	quit     context.CancelCauseFunc
 	finished syncx.Signal // fires when the registration is gone and the holders have returned
 
-	member      roster.Membership
-	keysChanged syncx.Notifier
+	member  roster.Membership
+	planner atomic.Pointer[planner] // nil unless the worker leads
 }
 
 func newWorker(ctx context.Context, r *runner, p *plan) *worker {
-	w := &worker{runner: r, plan: p}
+	w := &worker{runner: r, plan: p, claims: newClaims(r.shards)}
 	w.incoming.byKey = map[string]*incomingMove{}
-	w.incoming.preparing, w.incoming.claiming = newLimit(r.opts.MaxStarting), newLimit(maxClaims)
+	w.incoming.preparing, w.incoming.reserving = newLimit(r.opts.MaxStarting), newLimit(r.opts.MaxStarting)
 	w.life, w.quit = context.WithCancelCause(ctx)
 	return w
 }
@@ -62,8 +64,8 @@ func (w *worker) run(ctx context.Context) error {
 			_ = w.retry(w.life, "follow a shard", func(ctx context.Context) error { return w.hold(ctx, sc) })
 		})
 	}
-	_, assignments := w.plan.snapshot()
-	for key := range assignments {
+	parts.Go(func() { w.storeClaims(w.life) }) // Stops with w.life.
+	for _, key := range w.plan.keys() {
 		w.followAssignment(key)
 	}
 	w.registrar().Run(w.life)
@@ -105,8 +107,6 @@ func (w *worker) locate(key string) location {
 	return unassigned
 }
 
-func (w *worker) keyChanged(string) { w.keysChanged.Notify() }
-
 func (w *worker) authorize(r *run) (node.Token, *node.Lock, error) {
 	var lock *node.Lock
 	err := r.supervisor.persist("lock a key", func(ctx context.Context) (err error) {
@@ -117,7 +117,7 @@ func (w *worker) authorize(r *run) (node.Token, *node.Lock, error) {
 		return 0, nil, err
 	}
 	w.yieldOnRevoke(r, lock)
-	w.keepPrepared(r)
+	w.completeMove(r)
 	return lock.Token(), lock, nil
 }
 

@@ -49,6 +49,21 @@ func taskMutants() []mutant {
 		from: "leftover != nil",
 		to:   "false",
 	}, {
+		name: "lost-run-misses-restart", pkg: task,
+		testPkg: task, run: "TestRestart_PartitionedRun/PerKey", check: "was not fenced",
+		from: "defer s.followRestarts()()",
+		to:   "",
+	}, {
+		name: "listing-hides-restart", pkg: task,
+		testPkg: task, run: "TestRestart_LaggingWatch", check: "got stopped false",
+		from: "syncx.IsClosed(m.loaded.Done())",
+		to:   "false",
+	}, {
+		name: "restart-counts-twice", pkg: task,
+		testPkg: task, run: "TestRestart_LaggingWatch", check: "restarted once: got stopped true and fenced true",
+		from: "s.revision = revision",
+		to:   "",
+	}, {
 		name: "gate-is-not-sealed", pkg: task,
 		testPkg: task, run: "TestOldWorker_JoinsLater", check: "admits an old worker",
 		from: "[]byte(g.placement+sealSuffix)",

@@ -47,6 +47,8 @@ type TaskAnswer struct {
 	States   map[string]int `json:"states,omitempty"`
 	// NotRunning means that the node has opened the set, but does not run it.
 	NotRunning bool `json:"not_running,omitempty"`
+	// Candidacy is how long the node has campaigned in the set's election. Releases up to 0.6.0 omit it.
+	Candidacy *time.Duration `json:"candidacy,omitempty"`
 }
 
 // A TaskReport describes one task. The fields from Error on are those of base.Failure.

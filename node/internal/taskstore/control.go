@@ -45,18 +45,6 @@ func (s *Store) Resume(ctx context.Context, key string) error {
 	return s.setPaused(ctx, key, false)
 }
 
-// Restart tells the node that runs a key to restart it. It returns ErrNoKey for a key that cannot run.
-func (s *Store) Restart(ctx context.Context, key string) error {
-	if err := CheckKey(key); err != nil {
-		return err
-	}
-	// The write comes first, because a deleted key may still have a run that must be fenced.
-	if _, err := s.n.Shard(key).Put(ctx, s.tasks, []byte(key), nil); err != nil {
-		return err
-	}
-	return s.checkKnown(ctx, key)
-}
-
 // PausedKeys returns the keys that have a pause record in a shard.
 func (s *Store) PausedKeys(ctx context.Context, shard *node.Shard) (map[string]bool, error) {
 	paused := map[string]bool{}

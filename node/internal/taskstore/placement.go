@@ -3,11 +3,16 @@ package taskstore
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 )
+
+var errPlanInUse = errors.New("workers still follow the plan")
 
 // A Definition is the stored record of a set. It says where the tasks should run. All nodes follow it,
 // whatever their own options, so that they agree on routes. Safety does not depend on it.
@@ -82,4 +87,30 @@ func (s *Store) Workers(ctx context.Context) (ids []string, _ error) {
 		ids = append(ids, record.Key)
 	}
 	return ids, nil
+}
+
+// RemovePlan deletes all assignments. It fails while a worker is registered, because that worker's
+// planner would store them again.
+func (s *Store) RemovePlan(ctx context.Context) error {
+	workers, err := s.Workers(ctx)
+	if err != nil {
+		return err
+	}
+	if len(workers) > 0 {
+		return errPlanInUse
+	}
+	prefix := keyspace.TaskAssignments(s.set)
+	var deletions []node.Op
+	for record, err := range listBelow(ctx, s.PlanShard(), prefix) {
+		if err != nil {
+			return err
+		}
+		deletions = append(deletions, node.DeleteOp(prefix+record.Key))
+	}
+	for batch := range slices.Chunk(deletions, fsm.MaxTxnOps) {
+		if _, err := s.PlanShard().Txn(ctx, node.Txn{Then: batch}); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -39,15 +39,16 @@ func ParseRecord(stored []byte) Record {
 // A Store gives access to the records of one set. Its errors are those of node.Shard.Txn, unless a
 // method names others.
 type Store struct {
-	n      *node.Node
-	set    string
-	tasks  string // the prefix of the tasks' records
-	pauses string // the prefix of the pause records
+	n        *node.Node
+	set      string
+	tasks    string // the prefix of the tasks' records
+	pauses   string // the prefix of the pause records
+	restarts string // the prefix of the restart records
 }
 
 // New returns the store of a set. It does not create the set.
 func New(n *node.Node, set string) *Store {
-	return &Store{n: n, set: set, tasks: keyspace.Tasks(set), pauses: keyspace.TaskPauses(set)}
+	return &Store{n: n, set: set, tasks: keyspace.Tasks(set), pauses: keyspace.TaskPauses(set), restarts: keyspace.TaskRestarts(set)}
 }
 
 // Put stores the JSON of a key. A paused key stays paused.

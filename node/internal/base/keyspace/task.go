@@ -10,6 +10,7 @@ import "strings"
 //	oarlock/taskpause/SET/KEY       an empty record that pauses a task, in the shard of KEY
 //	oarlock/taskpause/SET/          in each shard, a marker that is written when a pause begins or ends
 //	oarlock/taskgate/SET            in each shard, the placement that may run tasks, and the lock on it
+//	oarlock/taskgate/SET/KEY        for a day, the last restart of a task, in the shard of KEY
 //	oarlock/taskepoch/SET/TOKEN     the lock that gives tokens to the runs under the hold with that token
 //	oarlock/tasksync/SET            the election of the node that runs Set.Sync, in the shard of SET
 //	oarlock/taskplan/SET/           with PerKey, the election of the planner, in the shard of SET
@@ -33,8 +34,12 @@ func Tasks(set string) string { return tasks + set + "/" }
 // TaskPauses returns the prefix of a set's pause records.
 func TaskPauses(set string) string { return taskPauses + set + "/" }
 
-// TaskEpochs returns the prefix of a set's epoch locks.
-func TaskEpochs(set string) string { return Prefix + "taskepoch/" + set + "/" }
+// TaskRestarts returns the prefix of a set's restart records. They are below TaskGates, so that earlier
+// releases leave them out of an export too.
+func TaskRestarts(set string) string { return TaskGates + set + "/" }
+
+// TaskTokenLocks returns the prefix of a set's token locks.
+func TaskTokenLocks(set string) string { return Prefix + "taskepoch/" + set + "/" }
 
 // TaskSync returns the name of the election of Set.Sync.
 func TaskSync(set string) string { return Prefix + "tasksync/" + set }
