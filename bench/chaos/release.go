@@ -32,6 +32,7 @@ func releases() map[string]release {
 		"0.3.0": {3, "released,before0.6.0,before0.5.0,before0.4.0"},
 		"0.4.0": {4, "released,before0.6.0,before0.5.0"},
 		"0.5.0": {5, "released,before0.6.0"},
+		"0.6.0": {6, "released"},
 	}
 }
 

@@ -1,3 +1,5 @@
+//go:build integration
+
 package compat_test
 
 import (
@@ -60,7 +62,7 @@ func TestGolden_CommandOutput(t *testing.T) {
 	wantFacts(t, "output.txt", s.facts)
 }
 
-// operateCluster runs the commands against a cluster that is healthy, and then loses its nodes.
+// operateCluster runs the commands against a cluster that is healthy, loses its nodes, and is recovered.
 func (s *shell) operateCluster(t *testing.T) {
 	c := nodetest.New(t, 4, nil)
 	c.AwaitSettled()
@@ -74,6 +76,10 @@ func (s *shell) operateCluster(t *testing.T) {
 		"jobs complete invoice --shard 1 --result sent --keep 1h --yes", "jobs list invoice --results", "jobs forget invoice --yes",
 		"pools list", "pools show tenants", "pools partitions tenants acme", "pools show absent",
 		"tasks list", "tasks list tenant-tasks", "tasks list pooled-tasks", "tasks list absent",
+		`tasks put placed-tasks acme "gold"`, "tasks pause placed-tasks acme", "tasks pause placed-tasks absent")
+	time.Sleep(5 * time.Second) // until the holder has seen the pause
+	s.run(t, "healthy", "tasks list placed-tasks", "tasks resume placed-tasks acme",
+		"tasks restart placed-tasks acme --yes", "tasks delete placed-tasks acme --yes", "recover",
 		"set-replicas 3 --yes", "undrain node-3",
 		"put exported value", "backup $DIR/backup", "export $DIR/export", "import $DIR/export --pattern (.*) --yes",
 		"cron list", "cron pause billing", "cron resume billing", "cron complete billing 1999-12-31T00:00:00Z --yes",
@@ -85,7 +91,9 @@ func (s *shell) operateCluster(t *testing.T) {
 	s.run(t, "degraded", "status", "events --limit 0", "wait --available", "wait --timeout 3s")
 	c.Kill(1)
 	time.Sleep(45 * time.Second)
-	s.run(t, "unavailable", "status", "get key")
+	s.run(t, "unavailable", "status", "get key", "recover", "recover --confirm wrong", "recover --yes")
+	time.Sleep(15 * time.Second) // until the recovered shards have owners
+	s.run(t, "recovered", "status", "get exported", "jobs resume --yes")
 }
 
 // The file that a release's export command wrote can be imported.

@@ -1,3 +1,5 @@
+//go:build integration
+
 package compat_test
 
 import (
@@ -50,6 +52,7 @@ func TestGolden_Cluster(t *testing.T) {
 				banks := acked.Entities.checkContinues(t, c)
 				acked.Messages.checkContinues(t, c.Node(0), banks)
 				acked.Tasks.checkContinues(t, c)
+				acked.Paused.checkContinues(t, c.Node(0))
 			})
 		})
 	}
@@ -78,6 +81,7 @@ func TestGolden_Backup(t *testing.T) {
 				banks := acked.Entities.checkContinues(t, c)
 				acked.Messages.checkContinues(t, c.Node(0), banks)
 				acked.Tasks.checkContinues(t, c)
+				acked.Paused.checkContinues(t, c.Node(0))
 			})
 		})
 	}

@@ -1,3 +1,5 @@
+//go:build integration
+
 package compat_test
 
 import (
@@ -37,11 +39,13 @@ type acknowledged struct {
 	Changes   []write          // of changedKey, oldest first
 	LockToken uint64           // of heldLock, which node-1 holds
 	JobToken  uint64           // of runningJob, which node-2 runs
+	Base      uint64           // of the shard of runningJob, after a recovery
 
 	Packages *packageState   // nil for release 0.1.0
 	Entities entityState     // nil before release 0.3.0
 	Messages waitingMessages // nil before release 0.4.0
 	Tasks    taskStarts      // nil before release 0.5.0
+	Paused   pausedTasks     // nil before release 0.6.0
 	Killed   time.Time       // zero for release 0.1.0
 }
 
@@ -88,7 +92,8 @@ func TestWriteGoldenCluster(t *testing.T) {
 	acked.Packages = writePackages(t, c)
 	acked.Entities = writeEntities(t, c)
 	acked.Messages = writeMessages(t, c)
-	acked.Tasks = writeTasks(t, c)
+	acked.Tasks = writeTasks(t, c, taskSets(t, version))
+	acked.Paused = pauseTasks(t, c, 0, version, "silver")
 	fill(150) // enough for more snapshots, which then contain the lock
 	c.Must(0, protocol.Request{Op: "delete", Key: deletedKey})
 	c.Must(0, protocol.Request{Op: "put", Key: ephemeralKey, Ephemeral: true})

@@ -1,3 +1,5 @@
+//go:build integration
+
 package compat_test
 
 import (
@@ -114,6 +116,10 @@ func (d *drill) grow(c *rig.Cluster) {
 		return
 	}
 	time.Sleep(2 * time.Minute)
+	d.awaitReplicas(c)
+}
+
+func (d *drill) awaitReplicas(c *rig.Cluster) {
 	for i := range c.Len() {
 		c.Await("every node has a replica of every shard", func() bool {
 			return !slices.ContainsFunc(d.status(c, i).Shards, func(s node.ShardStatus) bool { return s.Applied == 0 || len(s.Replicas) != 3 })

@@ -1,3 +1,5 @@
+//go:build integration
+
 package compat_test
 
 import (
@@ -11,9 +13,18 @@ import (
 )
 
 const (
-	oldestRelease  = "0.1.0"
-	firstWithTasks = "0.5.0" // and with package app
+	oldestRelease     = "0.1.0"
+	firstWithTasks    = "0.5.0" // and with package app
+	firstWithPerKey   = "0.6.0" // and with pauses
+	firstWithRecovery = "0.6.0"
+
+	// An upgrade from this release or a later release can be rolled back without MaxFormat.
+	firstWithDefaultRollback = "0.6.0"
 )
+
+func isSince(t *testing.T, version, first string) bool {
+	return slices.Contains(rig.ReleasesSince(t, first), version)
+}
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -56,9 +67,10 @@ func goldenFiles(t *testing.T, name string) (files []string) {
 		first = "0.4.0"
 	case "app.txt":
 		first = firstWithTasks
+	case "recovered.zip":
+		first = firstWithRecovery
 	}
-	releases := rig.Releases(t)
-	for _, version := range releases[slices.Index(releases, first):] {
+	for _, version := range rig.ReleasesSince(t, first) {
 		files = append(files, filepath.Join("testdata", version, name))
 	}
 	return files

@@ -1,8 +1,11 @@
+//go:build integration
+
 package compat_test
 
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"os"
 	"regexp"
 	"slices"
@@ -36,6 +39,7 @@ func TestGolden_Metrics(t *testing.T) {
 		defer visits.Close()
 		startBank(t, c.Node(0))
 		makeCalls(t, c.Node(1).Shard("key"))
+		forwardRequest(c)
 		identities := []string{"node", "node_id", "cluster_id", "peer"}
 		facts = append(facts, metricFacts(t, caller, identities)...)
 		// The calls that pools and schedules make are no part of the promise.
@@ -87,6 +91,15 @@ func makeCalls(t *testing.T, s *node.Shard) {
 	must(t, err)
 	s.TryLock(ctx, "lock", nil)
 	l.Unlock(ctx)
+}
+
+// forwardRequest has node 0 or node 1 relay a request, which fails because no node listens.
+func forwardRequest(c *nodetest.Cluster) {
+	relay := c.Node(0)
+	if c.AwaitOwner(relay.Shard("key").ID()) == 0 {
+		relay = c.Node(1)
+	}
+	serve(relay.Forward(func(*http.Request) string { return "key" }, nil, http.NotFoundHandler()), http.MethodGet, "/")
 }
 
 func succeed(context.Context, *node.Run) ([]byte, error) { return nil, nil }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package compat_test
 
 import (
@@ -34,10 +36,14 @@ func TestMixed_Packages(t *testing.T) {
 				u.begin(i)
 			}
 			u.verify()
+			config := rig.Config{"Shards": 2}
+			if !isSince(t, version, firstWithDefaultRollback) {
+				config["MaxFormat"] = status.Format
+			}
 			for _, binary := range []string{tree, release} {
 				for i := range c.Len() {
 					c.Stop(i)
-					c.Start(i, binary, rig.Config{"Shards": 2, "MaxFormat": status.Format})
+					c.Start(i, binary, config)
 					c.AwaitReady()
 					u.begin(i)
 					u.verify()

@@ -1,3 +1,5 @@
+//go:build integration
+
 package compat_test
 
 import (
@@ -7,10 +9,10 @@ import (
 	"github.com/oarlock/oarlock/node/internal/compat/rig"
 )
 
-// Three processes roll from each release to the working tree and back, under load. They then roll
-// forward again and lift the hold. Nothing is lost, tokens rise and held locks survive. The rollback
-// kills the processes, as a failed upgrade might, so the release must also recover what the working
-// tree left in its write-ahead log.
+// Three processes roll from each release to the working tree and back, under load. If the release
+// needs MaxFormat for that, they then roll forward again and lift the hold. Nothing is lost, tokens
+// rise and held locks survive. The rollback kills the processes, as a failed upgrade might, so the
+// release must also recover what the working tree left in its write-ahead log.
 func TestMixed_UpgradeAndRollback(t *testing.T) {
 	rig.Require(t)
 	tree := rig.BuildTree(t)
@@ -24,9 +26,16 @@ func TestMixed_UpgradeAndRollback(t *testing.T) {
 
 			load := c.StartLoad()
 			load.AwaitProgress()
-			hold := rig.Config{"MaxFormat": status.Format}
+			var hold rig.Config
+			if !isSince(t, version, firstWithDefaultRollback) {
+				hold = rig.Config{"MaxFormat": status.Format}
+			}
 			load.Roll(c.Stop, tree, hold)
 			load.Roll(c.Kill, release, nil)
+			if hold == nil {
+				load.Verify()
+				return
+			}
 
 			// One node is enough to hold the format, so a single further restart lifts the hold.
 			load.Restart(0, c.Stop, tree, hold)

@@ -1,3 +1,5 @@
+//go:build integration
+
 package compat_test
 
 import (
@@ -28,9 +30,10 @@ func TestGolden_Protobuf(t *testing.T) {
 		"method ForwardOrigin": wire.MethodForwardOrigin, "method ForwardProbe": wire.MethodForwardProbe,
 		"method Take": wire.MethodTake, "method Buckets": wire.MethodBuckets, "method Ping": wire.MethodPing,
 		"method Silence": wire.MethodSilence, "method Succeed": wire.MethodSucceed,
-		"method NodeBatch": wire.MethodNodeBatch, "method Collect": wire.MethodCollect,
+		"method NodeBatch": wire.MethodNodeBatch, "method Collect": wire.MethodCollect, "method ForwardDeadline": wire.MethodForwardDeadline,
 		"code Foreign": wire.CodeForeign, "code Version": wire.CodeVersion, "code Invalid": wire.CodeInvalid,
-		"code Closing": wire.CodeClosing, "code Twin": wire.CodeTwin,
+		"code Closing": wire.CodeClosing, "code Twin": wire.CodeTwin, "code Replaced": wire.CodeReplaced,
+		"code Expelled": wire.CodeExpelled,
 	} {
 		facts = append(facts, fmt.Sprint(name, " ", number))
 	}

@@ -1,10 +1,11 @@
+//go:build integration
+
 package compat_test
 
 import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -19,18 +20,26 @@ import (
 // taskStarts has the latest run of each task, by key.
 type taskStarts map[string]tenants.Start
 
-func taskSets() []string { return []string{tenants.OnShards, tenants.InPool} }
+func allTaskSets() []string { return []string{tenants.OnShards, tenants.InPool, tenants.PerKey} }
 
-func runTasks(c *rig.Cluster, i int) {
-	for _, set := range taskSets() {
+// taskSets returns the sets that a release can run.
+func taskSets(t *testing.T, version string) []string {
+	if isSince(t, version, firstWithPerKey) {
+		return allTaskSets()
+	}
+	return []string{tenants.OnShards, tenants.InPool}
+}
+
+func runTasks(c *rig.Cluster, i int, sets []string) {
+	for _, set := range sets {
 		c.Must(i, protocol.Request{Op: "run-tasks", Key: set})
 	}
 }
 
 // putTasks gives all tasks a value through node i, and waits until they run with that value.
-func putTasks(t *testing.T, c *rig.Cluster, i int, value string) taskStarts {
+func putTasks(t *testing.T, c *rig.Cluster, i int, sets []string, value string) taskStarts {
 	starts := taskStarts{}
-	for _, set := range taskSets() {
+	for _, set := range sets {
 		for k := range 6 {
 			key := fmt.Sprint(set, "/", k)
 			c.Must(i, protocol.Request{Op: "put-task", Key: key, Value: value})
@@ -40,16 +49,16 @@ func putTasks(t *testing.T, c *rig.Cluster, i int, value string) taskStarts {
 	return starts
 }
 
-func writeTasks(t *testing.T, c *rig.Cluster) taskStarts {
+func writeTasks(t *testing.T, c *rig.Cluster, sets []string) taskStarts {
 	for i := range c.Len() {
-		runTasks(c, i)
+		runTasks(c, i, sets)
 	}
-	return putTasks(t, c, 0, "gold")
+	return putTasks(t, c, 0, sets, "gold")
 }
 
-// startTasks runs both sets on a node until ctx ends.
+// startTasks runs all sets on a node until ctx ends.
 func startTasks(ctx context.Context, t *testing.T, n *node.Node) {
-	for _, name := range taskSets() {
+	for _, name := range allTaskSets() {
 		set, err := tenants.Open(ctx, n, name)
 		must(t, err)
 		must(t, set.Put(ctx, name+"/new", "free"))
@@ -71,47 +80,62 @@ func (s taskStarts) checkContinues(t *testing.T, c *nodetest.Cluster) {
 	}
 	time.Sleep(20 * time.Second)
 	for key, before := range s {
-		r, err := c.Node(0).Shard(key).Get(t.Context(), key)
-		must(t, err)
-		var got tenants.Start
-		must(t, json.Unmarshal(r.Value, &got))
+		got := latestStart(t, c.Node(0), key)
 		if got.Value != before.Value || got.Token <= before.Token {
 			t.Errorf("task %s: got %+v after %+v, want the same value and a larger token", key, got, before)
 		}
 	}
 }
 
-// Tasks on shards and in a pool follow their values through an upgrade that includes a rollback. No
-// token falls, and no task runs twice, which would end its worker.
+func latestStart(t *testing.T, n *node.Node, key string) (start tenants.Start) {
+	r, err := n.Shard(key).Get(t.Context(), key)
+	must(t, err)
+	must(t, json.Unmarshal(r.Value, &start))
+	return start
+}
+
+// Tasks of each placement follow their values and pauses through an upgrade and a rollback. No token
+// falls, and no task runs twice, which would end its worker.
 func TestMixed_Tasks(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	tree, releases := rig.BuildTree(t), rig.Releases(t)
-	for _, version := range releases[slices.Index(releases, firstWithTasks):] {
-		t.Run(version, func(t *testing.T) {
-			release := rig.BuildRelease(t, version)
-			c := rig.New(t, 3, release, nil)
-			starts := writeTasks(t, c)
-			change := func(i int, value string) {
-				for key, got := range putTasks(t, c, i, value) {
-					if got.Token < starts[key].Token {
-						t.Errorf("task %s: got %+v after %+v, want no lower token", key, got, starts[key])
-					}
-					starts[key] = got
-				}
+	tree := rig.BuildTree(t)
+	for _, version := range rig.ReleasesSince(t, firstWithTasks) {
+		t.Run(version, func(t *testing.T) { rollTasks(t, version, tree) })
+	}
+}
+
+func rollTasks(t *testing.T, version, tree string) {
+	release, sets := rig.BuildRelease(t, version), taskSets(t, version)
+	c := rig.New(t, 3, release, nil)
+	starts := writeTasks(t, c, sets)
+	changes := 0
+	change := func(i int) {
+		changes++
+		for key, got := range putTasks(t, c, i, sets, fmt.Sprint("change ", changes)) {
+			if got.Token < starts[key].Token {
+				t.Errorf("task %s: got %+v after %+v, want no lower token", key, got, starts[key])
 			}
-			for step, restart := range []struct {
-				node   int
-				binary string
-			}{{0, tree}, {1, tree}, {0, release}, {2, tree}, {0, tree}} {
-				c.Stop(restart.node)
-				c.Start(restart.node, restart.binary, nil)
-				c.AwaitReady()
-				runTasks(c, restart.node)
-				change(restart.node, fmt.Sprint("step ", step))
-			}
-			c.Await("the format rises", func() bool { return usesFormat(c, fsm.Version) })
-			change(1, "upgraded")
-		})
+			starts[key] = got
+		}
+	}
+	roll := func(binary string, nodes ...int) {
+		for _, i := range nodes {
+			paused := pauseTasks(t, c, i, version, "paused") // One version pauses, and the other resumes.
+			c.Stop(i)
+			c.Start(i, binary, nil)
+			c.AwaitReady()
+			runTasks(c, i, sets)
+			change(i)
+			paused.resume(t, c, i)
+		}
+	}
+	roll(tree, 0, 1)
+	roll(release, 0)
+	roll(tree, 2, 0)
+	c.Await("the format rises", func() bool { return usesFormat(c, fsm.Version) })
+	change(1)
+	if isSince(t, version, firstWithDefaultRollback) {
+		roll(release, 0, 1, 2)
 	}
 }

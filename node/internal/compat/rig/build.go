@@ -27,7 +27,7 @@ func Require(t *testing.T) {
 // Releases returns the versions in .ci/releases, oldest first.
 func Releases(t *testing.T) (versions []string) {
 	t.Helper()
-	b, err := os.ReadFile(filepath.Join(root(t), ".ci", "releases"))
+	b, err := os.ReadFile(filepath.Join(Tree(t), ".ci", "releases"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,25 +39,45 @@ func Releases(t *testing.T) (versions []string) {
 	return versions
 }
 
-// BuildTree builds the worker against the working tree, and returns the binary's path.
-func BuildTree(t *testing.T, tags ...string) string {
+// ReleasesSince returns the version first, and all later versions.
+func ReleasesSince(t *testing.T, first string) []string {
 	t.Helper()
-	return build(t, root(t), "tree", "-tags", strings.Join(tags, ","))
+	all := Releases(t)
+	return all[slices.Index(all, first):]
 }
 
-// BuildRelease builds the working tree's worker against a release, and returns the binary's path.
-// The build has the given tags, and one that names the release, such as release0.1.0.
+// Checkout returns the directory with the source of a release.
 //
 // A release between the oldest and the newest skips the test unless OARLOCK_NIGHTLY is set, so that
 // .ci/run does not get slower with each release.
-func BuildRelease(t *testing.T, version string, tags ...string) string {
+func Checkout(t *testing.T, version string) string {
 	t.Helper()
 	all := Releases(t)
 	if slices.Contains(all[1:len(all)-1], version) && os.Getenv("OARLOCK_NIGHTLY") == "" {
 		t.Skipf("set OARLOCK_NIGHTLY=1 to run release %s", version)
 	}
-	tree := root(t)
-	release := run(t, tree, filepath.Join(tree, ".ci", "checkout"), version)
+	tree := Tree(t)
+	return run(t, tree, filepath.Join(tree, ".ci", "checkout"), version)
+}
+
+// BuildCommand builds the program in a folder of a source tree, and returns the binary's path.
+func BuildCommand(t *testing.T, source, folder string) string {
+	t.Helper()
+	return build(t, filepath.Join(source, folder), ".", filepath.Base(folder))
+}
+
+// BuildTree builds the worker against the working tree, and returns the binary's path.
+func BuildTree(t *testing.T, tags ...string) string {
+	t.Helper()
+	return build(t, Tree(t), "./"+workerDir, "tree", "-tags", strings.Join(tags, ","))
+}
+
+// BuildRelease builds the working tree's worker against a release, and returns the binary's path.
+// The build has the given tags, and one that names the release, such as release0.1.0.
+// It skips the test if Checkout does.
+func BuildRelease(t *testing.T, version string, tags ...string) string {
+	t.Helper()
+	tree, release := Tree(t), Checkout(t, version)
 	replace := map[string]string{}
 	for _, dir := range []string{release, tree} {
 		err := fs.WalkDir(os.DirFS(dir), workerDir, func(name string, d fs.DirEntry, err error) error {
@@ -78,24 +98,24 @@ func BuildRelease(t *testing.T, version string, tags ...string) string {
 	if err := os.WriteFile(overlay, marshal(t, map[string]any{"Replace": replace}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return build(t, release, version, "-overlay", overlay, "-tags", strings.Join(append(tags, "release"+version), ","))
+	return build(t, release, "./"+workerDir, version, "-overlay", overlay, "-tags", strings.Join(append(tags, "release"+version), ","))
 }
 
 // building allows one build at a time, so that parallel tests do not compile the same packages.
 var building sync.Mutex
 
-func build(t *testing.T, dir, name string, flags ...string) string {
+func build(t *testing.T, dir, pkg, name string, flags ...string) string {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), name)
 	building.Lock()
 	defer building.Unlock()
 	// Unlike "go build", "go run" caches the linked program.
-	run(t, dir, "go", slices.Concat([]string{"run", "-exec=cp"}, flags, []string{"./" + workerDir, binary})...)
+	run(t, dir, "go", slices.Concat([]string{"run", "-exec=cp"}, flags, []string{pkg, binary})...)
 	return binary
 }
 
-// root is the directory of the main module.
-func root(t *testing.T) string {
+// Tree returns the directory of the main module.
+func Tree(t *testing.T) string {
 	t.Helper()
 	return run(t, ".", "go", "list", "-m", "-f", "{{.Dir}}", "github.com/oarlock/oarlock")
 }

@@ -65,6 +65,8 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 		return w.features.do(ctx, n, q)
 	case "run-tasks", "put-task":
 		return r, tasks(ctx, n, q)
+	case "pause-task", "resume-task", "plan-recovery", "recover", "base":
+		return control(ctx, n, q)
 	case "open-soak", "call", "pay", "discover", "observe", "usage":
 		return w.soak.do(ctx, n, &w.features, q)
 	}

@@ -10,12 +10,12 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
 	"github.com/oarlock/oarlock/node/internal/compat/worker/tenants"
+	"github.com/oarlock/oarlock/node/task"
 )
 
 // tasks executes an operation on the set whose name begins the request's key.
 func tasks(ctx context.Context, n *node.Node, q protocol.Request) error {
-	name, _, _ := strings.Cut(q.Key, "/")
-	set, err := tenants.Open(ctx, n, name)
+	set, err := openSet(ctx, n, q.Key)
 	if err != nil {
 		return err
 	}
@@ -26,4 +26,9 @@ func tasks(ctx context.Context, n *node.Node, q protocol.Request) error {
 		return tenants.Run(ctx, n, set, func(err error) { log.Fatal(err) })
 	})
 	return nil
+}
+
+func openSet(ctx context.Context, n *node.Node, key string) (*task.Set[string], error) {
+	name, _, _ := strings.Cut(key, "/")
+	return tenants.Open(ctx, n, name)
 }

@@ -1,4 +1,4 @@
-// Package tenants has the task sets of the compatibility tests. It uses the API of release 0.5.0.
+// Package tenants has the task sets of the compatibility tests. It needs release 0.5.0 or later.
 package tenants
 
 import (
@@ -16,6 +16,7 @@ import (
 const (
 	OnShards = "tenant-tasks"
 	InPool   = "pooled-tasks"
+	PerKey   = "placed-tasks" // needs release 0.6.0
 )
 
 // A Start describes the latest run of a task. It is the value of the record with the task's key.
@@ -26,7 +27,7 @@ type Start struct {
 
 // Open opens one of the sets.
 func Open(ctx context.Context, n *node.Node, name string) (_ *task.Set[string], err error) {
-	var opts task.Options
+	opts := optionsOf(name)
 	if name == InPool {
 		partitions := 0
 		for range n.Shards() {

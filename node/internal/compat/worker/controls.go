@@ -1,0 +1,31 @@
+//go:build !release0.1.0 && !release0.2.0 && !release0.3.0 && !release0.4.0 && !release0.5.0
+
+package main
+
+import (
+	"context"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
+)
+
+// control executes the operator's actions that came with release 0.6.0.
+func control(ctx context.Context, n *node.Node, q protocol.Request) (r protocol.Reply, err error) {
+	switch q.Op {
+	case "plan-recovery":
+		return asJSON(n.PlanRecovery(ctx, nil))
+	case "recover":
+		return r, n.Recover(ctx, q.Value, nil)
+	case "base":
+		base, err := n.Shard(q.Key).Base(ctx)
+		return protocol.Reply{Number: uint64(base)}, err
+	}
+	set, err := openSet(ctx, n, q.Key)
+	if err != nil {
+		return r, err
+	}
+	if q.Op == "pause-task" {
+		return r, set.Pause(ctx, q.Key)
+	}
+	return r, set.Resume(ctx, q.Key)
+}
