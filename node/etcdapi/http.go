@@ -31,9 +31,7 @@ func (s *Server) httpHandler() (http.Handler, error) {
 		r.URL.Path = strings.Replace(r.URL.Path, "/v3beta/", "/v3/", 1)
 		gateway.ServeHTTP(w, r)
 	})
-	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, http.StatusOK, map[string]string{"etcdserver": service.Version, "etcdcluster": service.Version, "storage": service.Version})
-	})
+	mux.HandleFunc("GET /version", s.serveVersion)
 	mux.HandleFunc("GET /health", s.serveHealth)
 	// A web page must not write to a port on loopback through its visitor's browser.
 	return http.NewCrossOriginProtection().Handler(http.MaxBytesHandler(mux, maxBodyBytes)), nil
@@ -57,6 +55,14 @@ func (s *Server) gateway() (http.Handler, error) {
 		electiongw.RegisterElectionHandler(s.ctx, mux, conn),
 	)
 	return mux, err
+}
+
+func (s *Server) serveVersion(w http.ResponseWriter, r *http.Request) {
+	if s.service.AwaitJoined(r.Context()) != nil {
+		http.Error(w, "the node has not joined its cluster", http.StatusServiceUnavailable)
+		return
+	}
+	writeJSON(w, http.StatusOK, map[string]string{"etcdserver": service.Version, "etcdcluster": service.Version, "storage": service.Version})
 }
 
 // serveHealth needs no quorum with ?serializable=true, which liveness probes use.

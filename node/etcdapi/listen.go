@@ -39,8 +39,9 @@ type ListenOptions struct {
 }
 
 // Listen serves gRPC, etcd's JSON gateway, /version and /health at a TCP address, and returns that
-// address. It does not block. When the node shuts down, the listener sends its clients to other nodes,
-// and gives their requests 2 s to finish.
+// address. It does not block. Until the node has reached the shard's owner, the listener answers only
+// /health. When the node shuts down, the listener sends its clients to other nodes, and gives their
+// requests 2 s to finish.
 //
 // Listen returns node.ErrInvalid if the options do not protect the address, node.ErrClosed if the
 // server is closed or the node is shutting down, and the errors of net.Listen.
@@ -74,7 +75,7 @@ func (s *Server) listen(address string, o *ListenOptions) (net.Addr, error) {
 		http: &http.Server{Handler: handler, ReadHeaderTimeout: headerTimeout, ErrorLog: s.node.Logger().StandardLogger(nil)},
 	}
 	// Both goroutines stop when the port is closed, which is their only error.
-	l.serving.Go(func() { _ = l.grpc.Serve(l.port.HTTP2) })
+	l.serving.Go(func() { l.serveGRPC(s.service.Joined()) })
 	l.serving.Go(func() { _ = l.http.Serve(l.port.HTTP1) })
 	if err := s.add(l); err != nil {
 		l.close()
@@ -143,6 +144,15 @@ type listener struct {
 	grpc    *grpc.Server
 	http    *http.Server
 	serving sync.WaitGroup
+}
+
+// serveGRPC completes no handshake before the node has joined, so clients use their other endpoints.
+func (l *listener) serveGRPC(joined <-chan struct{}) {
+	select {
+	case <-joined:
+		_ = l.grpc.Serve(l.port.HTTP2)
+	case <-l.port.Done():
+	}
 }
 
 // drain refuses new requests, and waits a little for those in progress. It leaves the rest to close,

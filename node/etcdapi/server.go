@@ -80,8 +80,8 @@ func (s *Server) Client() (*clientv3.Client, error) {
 		return nil, fmt.Errorf("create an etcd client: %w", node.ErrClosed)
 	}
 	dial := func(ctx context.Context, _ string) (net.Conn, error) { return s.pipe.DialContext(ctx) }
-	return clientv3.New(clientv3.Config{
-		Endpoints: []string{"in-process"},
+	client, err := clientv3.New(clientv3.Config{
+		Endpoints: []string{inProcessEndpoint},
 		DialOptions: []grpc.DialOption{
 			grpc.WithContextDialer(dial),
 			grpc.WithStaticStreamWindowSize(pipeBytes),
@@ -91,6 +91,11 @@ func (s *Server) Client() (*clientv3.Client, error) {
 		Context: s.ctx,
 		Logger:  zap.NewNop(),
 	})
+	if err != nil {
+		return nil, fmt.Errorf("create an etcd client: %w", err)
+	}
+	client.Cluster = inProcessCluster{client.Cluster}
+	return client, nil
 }
 
 // Close closes the listeners and connections at once, and waits for their requests to end. Writes in

@@ -54,7 +54,7 @@ func Open(n *node.Node, k *store.Keyspace) (*Service, error) {
 	s.Compact = define(s, "compact", atMostOnce, (*coordinator).compact)
 	s.Grant = define(s, "grant", atMostOnce, (*coordinator).grant)
 	s.Revoke = define(s, "revoke", atMostOnce, (*coordinator).revoke)
-	s.Renew = define(s, "renew", idempotent, (*coordinator).renew)
+	s.Renew = defineRenew(s)
 	s.TimeToLive = define(s, "ttl", idempotent, (*coordinator).timeToLive)
 	s.Leases = define(s, "leases", idempotent, (*coordinator).listLeases)
 	for _, handle := range s.handlers {

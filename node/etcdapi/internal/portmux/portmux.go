@@ -66,6 +66,9 @@ func (m *Mux) Close() {
 	m.running.Wait()
 }
 
+// Done returns a channel that Close closes.
+func (m *Mux) Done() <-chan struct{} { return m.ctx.Done() }
+
 func (m *Mux) accept() {
 	for m.ctx.Err() == nil {
 		conn, err := m.port.Accept()

@@ -57,7 +57,7 @@ func (s *Service) admit(ctx context.Context, method string) error {
 	if s.leader.lost() && requiresLeader(ctx) {
 		return rpctypes.ErrGRPCNoLeader
 	}
-	return nil
+	return s.AwaitJoined(ctx)
 }
 
 // equivalentOf says what replaces a method, or returns "" if the method is served.

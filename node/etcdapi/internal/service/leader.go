@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -20,7 +21,10 @@ const (
 )
 
 // A leaderMonitor knows whether this node reaches the shard's owner.
-type leaderMonitor struct{ contact atomic.Pointer[contact] }
+type leaderMonitor struct {
+	contact atomic.Pointer[contact]
+	reached chan struct{} // closed when the owner has answered for the first time
+}
 
 // A contact is a period in which every probe is answered. Its context ends with that period.
 type contact struct {
@@ -29,7 +33,7 @@ type contact struct {
 }
 
 func newLeaderMonitor() *leaderMonitor {
-	m := &leaderMonitor{}
+	m := &leaderMonitor{reached: make(chan struct{})}
 	m.beginContact()
 	return m
 }
@@ -45,22 +49,32 @@ func (m *leaderMonitor) lost() bool { return m.contact.Load().ctx.Err() != nil }
 func (m *leaderMonitor) run(ctx context.Context, k *store.Keyspace) {
 	ticker := time.NewTicker(probeInterval)
 	defer ticker.Stop()
+	markReached := sync.OnceFunc(func() { close(m.reached) })
 	for ctx.Err() == nil {
-		probe, cancel := context.WithTimeout(ctx, probeTimeout)
-		_, err := k.Snapshot().Revision(probe)
-		cancel()
+		answered := probe(ctx, k)
 		switch {
 		case ctx.Err() != nil:
-		case err != nil && !errors.Is(err, store.ErrNoRevision):
+		case !answered:
 			m.contact.Load().end()
 		case m.lost():
 			m.beginContact()
+		}
+		if answered {
+			markReached()
 		}
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
 		}
 	}
+}
+
+// probe reports whether a linearizable read succeeds. Unlike a call, a read does not wait for a handover.
+func probe(ctx context.Context, k *store.Keyspace) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	_, err := k.Snapshot().Revision(ctx)
+	return err == nil || errors.Is(err, store.ErrNoRevision)
 }
 
 // onLoss calls fn when the contact ends, unless stop is called first.

@@ -28,24 +28,43 @@ type members struct {
 	cluster atomic.Uint64 // zero until the node belongs to a cluster
 	close   func()
 
+	advertised chan struct{} // signals that this node has a new URL
+
 	mu   sync.Mutex          // guards urls
-	urls map[string][]string // the last answer of each node, by its ID
+	urls map[string][]string // the last known URLs of each node, by its ID
 }
 
 func openMembers(n *node.Node, k *store.Keyspace) (_ *members, err error) {
 	m := &members{node: n, topic: k.Root + "urls", self: numberOf(n.ID()), urls: map[string][]string{n.ID(): nil}}
-	m.close, err = n.Answer(m.topic, func(context.Context, string, []byte) ([]byte, error) {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		return []byte(strings.Join(m.urls[n.ID()], " ")), nil
-	})
+	m.advertised = make(chan struct{}, 1)
+	m.close, err = n.Answer(m.topic, m.answer)
 	return m, err
+}
+
+// answer takes the URLs of the asking node, and returns those of this node.
+func (m *members) answer(_ context.Context, from string, question []byte) ([]byte, error) {
+	m.mu.Lock()
+	if _, known := m.urls[from]; !known || len(question) > 0 { // Release 0.6.0 asks without its URLs.
+		m.urls[from] = strings.Fields(string(question))
+	}
+	m.mu.Unlock()
+	return m.ownURLs(), nil
+}
+
+func (m *members) ownURLs() []byte {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return []byte(strings.Join(m.urls[m.node.ID()], " "))
 }
 
 func (m *members) advertise(url string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.urls[m.node.ID()] = append(m.urls[m.node.ID()], url)
+	select {
+	case m.advertised <- struct{}{}:
+	default:
+	}
 }
 
 // clusterID differs between keyspaces, because each is a cluster of its own to clients.
@@ -58,20 +77,24 @@ func (m *members) clusterID() uint64 {
 	return m.cluster.Load()
 }
 
-// list needs no quorum. A node that does not answer keeps the URLs of its last answer.
-func (m *members) list(ctx context.Context) (list []*pb.Member) {
-	nodes := slices.Collect(m.node.Members())
+// exchange trades URLs with the running nodes. Both sides remember the URLs, so that a node can still
+// list the other members when it is partitioned.
+func (m *members) exchange(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var asking sync.WaitGroup
-	for _, n := range nodes {
+	for n := range m.node.Members() {
 		mayAnswer := n.State == node.MemberAlive || n.State == node.MemberSuspect
 		if mayAnswer && n.ID != m.node.ID() {
 			asking.Go(func() { m.refresh(ctx, n.ID) }) // Stops when ctx ends.
 		}
 	}
 	asking.Wait()
+}
 
+// list returns the members with their last known URLs, and forgets the nodes that gossip has forgotten.
+func (m *members) list() (list []*pb.Member) {
+	nodes := slices.Collect(m.node.Members())
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	known := map[string]bool{m.node.ID(): true}
@@ -86,7 +109,7 @@ func (m *members) list(ctx context.Context) (list []*pb.Member) {
 }
 
 func (m *members) refresh(ctx context.Context, id string) {
-	answer, err := m.node.Ask(ctx, id, m.topic, nil)
+	answer, err := m.node.Ask(ctx, id, m.topic, m.ownURLs())
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err == nil {

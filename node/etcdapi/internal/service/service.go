@@ -43,6 +43,7 @@ type Service struct {
 	owner    *owner.Service
 	members  *members
 	leader   *leaderMonitor
+	joined   chan struct{}
 	revision atomic.Int64 // the highest in any response
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
@@ -51,6 +52,7 @@ type Service struct {
 // Open starts the service without waiting for a cluster.
 func Open(n *node.Node, name string) (_ *Service, err error) {
 	s := &Service{node: n, keyspace: store.New(n, name), replica: store.New(n, name), leader: newLeaderMonitor()}
+	s.joined = make(chan struct{})
 	s.replica.Shard = s.replica.Shard.Stale(math.MaxInt64)
 	s.owner, err = owner.Open(n, s.keyspace)
 	if err != nil {
@@ -64,6 +66,7 @@ func Open(n *node.Node, name string) (_ *Service, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
 	s.running.Go(func() { s.leader.run(ctx, s.keyspace) }) // Stops in Close.
+	s.running.Go(func() { s.join(ctx) })                   // Stops in Close.
 	return s, nil
 }
 

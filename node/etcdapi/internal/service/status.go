@@ -35,8 +35,13 @@ type clusterServer struct {
 	*Service
 }
 
-func (s clusterServer) MemberList(ctx context.Context, _ *pb.MemberListRequest) (*pb.MemberListResponse, error) {
-	return &pb.MemberListResponse{Header: &pb.ResponseHeader{}, Members: s.members.list(ctx)}, nil
+// MemberList needs a quorum if the request is linearizable, as the request of a client's Sync is.
+func (s clusterServer) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.MemberListResponse, error) {
+	s.members.exchange(ctx)
+	if r.Linearizable && !probe(ctx, s.keyspace) {
+		return nil, rpctypes.ErrGRPCTimeout
+	}
+	return &pb.MemberListResponse{Header: &pb.ResponseHeader{}, Members: s.members.list()}, nil
 }
 
 type maintenanceServer struct {
