@@ -1,0 +1,61 @@
+//go:build integration
+
+package main
+
+import (
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+const guideHeader = `package main
+import ("context"; "database/sql"; "flag"; "fmt"; "log"; "net/http"; "os"; "os/signal"; "strconv"; "sync/atomic"; "syscall"; "time")
+import _ "github.com/jackc/pgx/v5/stdlib"
+`
+
+// The samples of the guide to embedding form a program that does what the guide says. The test is in this
+// module because the samples need a database.
+func TestGuide(t *testing.T) {
+	t.Parallel()
+	db := newDatabase(t)
+	page, err := os.ReadFile("../../docs/embedding.md")
+	must(t, err)
+	blocks := func(language string) string {
+		var code strings.Builder
+		for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllSubmatch(page, -1) {
+			code.Write(match[1])
+		}
+		return code.String()
+	}
+	program := filepath.Join(t.TempDir(), "billing")
+	must(t, os.WriteFile(program+".go", []byte(guideHeader+blocks("text")+blocks("go")), 0o600))
+	if out, err := exec.Command("go", "build", "-o", program, program+".go").CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	_, err = db.pool.Exec(t.Context(), blocks("sql"))
+	must(t, err)
+
+	addr := freeAddress(t)
+	p := startProcess(t, "billing", func(span) {}, program, "-http", addr, "-database", db.dsn, "-oarlock-dir", t.TempDir(),
+		"-oarlock-bind=127.0.0.1:0", "-oarlock-bootstrap=1", "-oarlock-shards=2", "-oarlock-shutdown-delay=0s")
+	awaitAnswer(t, addr+"/ops/readyz", "ok")
+	awaitAnswer(t, addr+"/tenants/acme/meter", "acme")
+	await(t, "the writes of the task and of Own", func() bool {
+		return db.number("SELECT count(*) FROM tenants WHERE used > 0 AND audited IS NOT NULL") == 1
+	})
+	_, err = send(http.MethodPost, addr+"/tenants/acme/bill", "")
+	must(t, err)
+	if got := db.number("SELECT billed FROM tenants"); got == 0 {
+		t.Error("the write under the lock is missing")
+	}
+	awaitAnswer(t, addr+"/limit", "100")
+	_, err = send(http.MethodPut, addr+"/limit/7", "")
+	must(t, err)
+	awaitAnswer(t, addr+"/limit", "7")
+	must(t, p.stop(syscall.SIGTERM))
+}
