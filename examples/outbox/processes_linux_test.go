@@ -102,7 +102,8 @@ func startProcess(t *testing.T, name string, hear func(span), binary string, arg
 	must(t, err)
 	t.Cleanup(func() {
 		p.End(0)
-		if log, _ := os.ReadFile(logFile); t.Failed() {
+		if t.Failed() {
+			log, _ := os.ReadFile(logFile)
 			t.Logf("log of %s:\n%s", name, log)
 		}
 	})
