@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -95,6 +96,11 @@ func (n *Node) ask(ctx context.Context, q *wire.AskRequest) (*wire.AskReply, err
 
 // serveAsk answers another node's question.
 func (n *Node) serveAsk(ctx context.Context, q *wire.AskRequest) (wire.Message, error) {
+	// This notice must also stop a node that has not started its replicas yet.
+	if string(q.GetTopic()) == peer.ExpelledTopic && q.GetTo() == n.ID() {
+		n.fail(datadir.ErrExpelled)
+		return &wire.AskReply{Found: true}, nil
+	}
 	if _, err := n.shardForRequest(q.GetHeader(), 0); err != nil {
 		return nil, err
 	}

@@ -182,9 +182,11 @@ type Config struct {
 	// to take them. Replace such nodes one at a time, and shut the old node down once /readyz of
 	// the new node passes.
 	//
-	// An ephemeral node that crashes is not expected to return. Its replicas are rebuilt on other
-	// nodes once it has been absent for 30 s, or for ReplaceAfter if that is shorter. In its first
-	// five minutes, 10 s are enough. The same happens if the node was only partitioned.
+	// An ephemeral node that crashes is not expected to return. The rebuild of its replicas begins
+	// about 2 s after gossip reports the failure, if a healthy node that has run for two minutes can take
+	// them. Without such a node, the cluster waits for 10 s if the failed node was less than five minutes
+	// old, and otherwise for the shorter of 30 s and ReplaceAfter. The same happens if the node was only
+	// partitioned.
 	Ephemeral bool
 	// NoReplicas selects client mode: the node stores no replica of any shard and only makes calls.
 	// Such a node cannot bootstrap a cluster, and needs no Dir.

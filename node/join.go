@@ -151,6 +151,7 @@ func (n *Node) startClusterTasks(cl *cluster) {
 	n.start(n.logOwners)
 	n.start(n.followJobHold)
 	n.start(n.logRecoveryHold)
+	n.start(cl.recovery.FetchNotes)
 	n.start(n.noteReplicas)
 	n.start(n.stopWhenRemoved)
 	n.start(cl.PollLayout)
@@ -172,6 +173,7 @@ func (n *Node) startDiskTasks(cl *cluster, log *raftlog.Log) {
 	n.start(cl.backups.Run)
 	n.start(cl.reconciler.Run)
 	n.start(cl.recovery.Run)
+	n.start(cl.recovery.NotifyExpelled)
 	if n.dir.Dead(n.rt.ID.Incarnation - 1) {
 		// Each shard has its own goroutine, so a shard without an owner delays no other.
 		for _, g := range cl.parts {

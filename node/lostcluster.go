@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -97,7 +96,7 @@ func (n *Node) listIDs(ids []string) string {
 	}
 	var labels []string
 	for _, id := range ids {
-		labels = append(labels, cmp.Or(n.peers.Name(id), id))
+		labels = append(labels, n.peers.Label(id))
 	}
 	return listNodes(labels)
 }

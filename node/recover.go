@@ -4,8 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
+	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/cluster/recovery"
 )
 
@@ -46,20 +49,22 @@ type RecoveryNode struct {
 // ShardRecovery says how a stopped shard continues.
 type ShardRecovery struct {
 	Shard int `json:"shard"` // 0 is the system shard
-	// From is "copy" for the copy on Node, "backup" or "empty".
+	// From is "copy" for the best surviving copy, "backup" or "empty".
 	From string `json:"from"`
-	// Node gets the shard's first replica.
+	// Node gets the shard's first replica. It first receives the copy if the copy's own disk has no room.
 	Node RecoveryNode `json:"node"`
-	// MayBeLost tells people which writes the shard may lack.
+	// MayBeLost tells people which writes the shard may lack. It has the date of the copy or the backup.
 	MayBeLost string `json:"may_be_lost"`
 }
 
 // PlanRecovery asks all members which shards have lost their quorum, and plans how these shards can
-// continue without their missing nodes. It changes nothing, needs no quorum, and takes a few seconds.
+// continue without their missing nodes. It changes nothing, needs no quorum, and takes a few seconds
+// plus the time to read the surviving copies.
 //
 // PlanRecovery returns [ErrConflict] if a missing node answers any member, or a node with replicas does
 // not offer cluster format 6. It returns [ErrNoQuorum] while gossip sees a node that does not answer, and
-// [ErrInvalid] if a shard has no copy. A backup can cause [ErrBadBackup] or [ErrForeignCluster].
+// [ErrInvalid] if a shard has no copy. It returns [ErrNoSpace] if no suitable node has the disk space for
+// a shard. A backup can cause [ErrBadBackup] or [ErrForeignCluster].
 func (n *Node) PlanRecovery(ctx context.Context, o *RecoveryOptions) (RecoveryPlan, error) {
 	var plan recovery.Plan
 	err := n.withRecovery(ctx, func(ctx context.Context, s *recovery.Service) (err error) {
@@ -75,10 +80,10 @@ func (n *Node) PlanRecovery(ctx context.Context, o *RecoveryOptions) (RecoveryPl
 	}
 	for _, x := range plan.Steps {
 		source := RecoveryNode{x.Source.Node, n.peers.Name(x.Source.Node)}
-		out.Shards = append(out.Shards, ShardRecovery{Shard: x.Shard, From: string(x.Origin), Node: source, MayBeLost: lostBy(x)})
+		out.Shards = append(out.Shards, ShardRecovery{Shard: x.Shard, From: string(x.Origin), Node: source, MayBeLost: lostBy(x, n.rt.Env.Date())})
 	}
 	if len(plan.Steps) > 0 {
-		out.Consequences = recoveryConsequences()
+		out.Consequences = append(recoveryConsequences(), n.namesakesOf(out.Remove)...)
 	}
 	return out, nil
 }
@@ -154,22 +159,48 @@ func (n *Node) openRecovery(cl *cluster) error {
 	if !n.dir.State().Started {
 		return nil
 	}
-	return n.peers.CheckExpelled(n.rt.Ctx, cl.Plan.GetCluster())
+	return cl.recovery.LearnBeforeRestart(n.rt.Ctx)
 }
 
-func lostBy(x recovery.Step) string {
+func lostBy(x recovery.Step, now time.Time) string {
 	switch x.Origin {
 	case recovery.FromCopy:
-		return fmt.Sprintf("writes after log entry %d, or nothing if this copy was caught up", x.Source.Index)
+		return lostByCopy(x, now)
 	case recovery.FromBackup:
 		return mayBeLost(BackupLive, shardBackupOf(x.Section)) + ", and all holds"
 	}
 	return "everything"
 }
 
+func lostByCopy(x recovery.Step, now time.Time) string {
+	text := fmt.Sprintf("writes after log entry %d (date unknown)", x.Source.Index)
+	if !x.Date.IsZero() {
+		age := max(now.Sub(x.Date), 0).Round(time.Second)
+		text = fmt.Sprintf("writes after log entry %d (%s, %v ago)", x.Source.Index, x.Date.Format(time.RFC3339), age)
+	}
+	if x.Replaced {
+		text += "; this copy's replica was replaced, and the shard went on without it"
+	}
+	return text
+}
+
+// namesakesOf tells the nodes to be removed from their replacements, which often have the same names.
+func (n *Node) namesakesOf(removed []RecoveryNode) (texts []string) {
+	running := n.peers.Gossip.Select(peer.Up)
+	for _, lost := range removed {
+		for _, m := range running {
+			stays := !slices.Contains(removed, RecoveryNode{m.ID, m.Name})
+			if m.Name == lost.Name && stays {
+				texts = append(texts, fmt.Sprintf("Two nodes have the name %s. The missing node %s is removed, and the running node %s stays.", m.Name, lost.ID, m.ID))
+			}
+		}
+	}
+	return texts
+}
+
 func recoveryConsequences() []string {
 	return []string{
-		"The removed nodes can never return. If they are only partitioned, they keep granting locks and running jobs, and only fencing stops their effects. Make sure that they are gone.",
+		"The removed nodes can never return. If they are only partitioned, they keep granting locks and running jobs, and only fencing stops their effects. Make sure that they are gone, and wipe their directories before their machines start again.",
 		"The tokens and revisions of these shards continue above all earlier ones, with 19 digits. Their history is dropped, and watches must list again.",
 		"All holds in these shards are lost. Those that a copy knows are waited out for their TTL and lock-delay. Others are only fenced.",
 		"Jobs, schedules and alarms of these shards are held until you resume jobs. Those whose completion was lost run again, unless you mark them complete. Tasks are not held, and run once their former holds have been waited out.",

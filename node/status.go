@@ -107,6 +107,8 @@ type Status struct {
 
 	// Restored describes the restore that created the cluster. It is nil if there was none.
 	Restored *Restoration `json:"restored,omitempty"`
+	// Recovered lists the shards that have been recovered, in order.
+	Recovered []RecoveredShard `json:"recovered,omitempty"`
 	// JobsHeld means that no job runs until an operator calls [Node.ResumeJobs].
 	JobsHeld bool `json:"jobs_held,omitempty"`
 
@@ -171,6 +173,7 @@ func (n *Node) Status() Status {
 	if cl == nil {
 		return s
 	}
+	s.Recovered = n.recoveredShards(cl)
 	if cl.reconciler.Drained() {
 		s.Drain = DrainComplete
 	} else if n.peers.Gossip.Self().Drains {

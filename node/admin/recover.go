@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"path/filepath"
 	"strconv"
 	"sync"
 
@@ -97,10 +98,8 @@ func (c *call) withRecoveryOptions(f func(*node.RecoveryOptions) error) error {
 	if !c.uploadsBackup() {
 		return f(o)
 	}
-	file, err := os.CreateTemp("", "oarlock-upload-*")
-	if err != nil { // The node's directory may be the only writable place in a container.
-		file, err = os.CreateTemp(bridge.Of(c.node).Runtime.Config.Dir, "upload-*")
-	}
+	// The node's directory may be the only writable or large place in a container.
+	file, err := createUpload(c.r.ContentLength, os.TempDir(), bridge.Of(c.node).Runtime.Config.Dir)
 	if err != nil {
 		return fmt.Errorf("store the backup: %w", err)
 	}
@@ -108,7 +107,7 @@ func (c *call) withRecoveryOptions(f func(*node.RecoveryOptions) error) error {
 		defer func() { _ = os.Remove(file.Name()) }()
 	}
 	defer file.Close()
-	if _, err := io.Copy(writeback.Paced(file), c.r.Body); err != nil {
+	if _, err := io.Copy(uploadWriter{writeback.Paced(file), filepath.Dir(file.Name())}, c.r.Body); err != nil {
 		return fmt.Errorf("store the backup: %w", err)
 	}
 	o.Backup = file
@@ -117,4 +116,46 @@ func (c *call) withRecoveryOptions(f func(*node.RecoveryOptions) error) error {
 		return fmt.Errorf("%w: %w", node.ErrInvalid, err)
 	}
 	return err
+}
+
+// createUpload creates a temporary file in the first directory that can take it. The size is negative if
+// it is unknown.
+func createUpload(size int64, dirs ...string) (*os.File, error) {
+	var errs []error
+	for _, dir := range dirs {
+		if dir == "" { // The node has no directory.
+			continue
+		}
+		if err := checkRoom(dir, size); err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		file, err := os.CreateTemp(dir, "oarlock-upload-*")
+		if err == nil {
+			return file, nil
+		}
+		errs = append(errs, err)
+	}
+	return nil, errors.Join(errs...)
+}
+
+// An uploadWriter stops before the volume of dir is full, which could fail the node.
+type uploadWriter struct {
+	file io.Writer
+	dir  string
+}
+
+// Write implements io.Writer.
+func (w uploadWriter) Write(p []byte) (int, error) {
+	if err := checkRoom(w.dir, int64(len(p))); err != nil {
+		return 0, err
+	}
+	return w.file.Write(p)
+}
+
+func checkRoom(dir string, size int64) error {
+	if size > writeback.Room(dir) {
+		return fmt.Errorf("%w: the file does not fit into %s: free some space, or give the backup to a node with room", node.ErrNoSpace, dir)
+	}
+	return nil
 }

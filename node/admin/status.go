@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"regexp"
 	"slices"
 	"time"
@@ -14,7 +15,7 @@ import (
 // systemPatience keeps a summary from waiting for a new owner of the system shard.
 const systemPatience = time.Second
 
-// Status summarizes the cluster. Its size does not depend on the number of shards. See
+// Status summarizes the cluster. Only Recovered grows with the number of shards. See
 // [node.Health] for the verdict and the failure tolerance.
 type Status struct {
 	Verdict          node.Verdict `json:"verdict"`
@@ -36,6 +37,8 @@ type Status struct {
 	// JobsHeld means that a restored cluster or a recovered shard runs no job until [Client.ResumeJobs].
 	JobsHeld bool      `json:"jobs_held"`
 	Restored *Restored `json:"restored,omitempty"`
+	// Recovered lists the shards that have been recovered, and says which of them hold their jobs.
+	Recovered []node.RecoveredShard `json:"recovered,omitempty"`
 	// LastBackup is zero if there was no backup, or if the system shard does not answer.
 	LastBackup time.Time `json:"last_backup,omitzero"`
 	// Pending is [node.Status.Pending].
@@ -151,7 +154,7 @@ func (c *call) statusOf(h node.Health) Status {
 		Verdict: h.Verdict, Healthy: h.Verdict == node.VerdictHealthy, FailureTolerance: h.FailureTolerance,
 		Problems: h.Problems, Warnings: h.Warnings, Members: membersOf(h), Replicas: h.Replicas,
 		Cluster: local.Cluster, ClusterName: local.ClusterName, Node: local.Name, Format: local.FormatInUse,
-		JobsHeld: local.JobsHeld, Pending: local.Pending,
+		JobsHeld: local.JobsHeld, Pending: local.Pending, Recovered: local.Recovered,
 		Failover: seconds(local.Failover.Time), FailoverCause: local.Failover.Cause,
 	}
 	if r := local.Restored; r != nil {
@@ -228,7 +231,7 @@ func (c *call) plan() ([]Move, error) { return c.planWithin(c.ctx()) }
 
 func (c *call) planWithin(ctx context.Context) ([]Move, error) {
 	planned, err := c.node.Plan(ctx)
-	name := c.nodeNames()
+	name := c.distinctNames()
 	names := func(ids []string) []string {
 		all := []string{}
 		for _, id := range ids {
@@ -242,6 +245,24 @@ func (c *call) planWithin(ctx context.Context) ([]Move, error) {
 		moves = append(moves, Move{Shard: m.Shard, From: names(m.From), To: names(m.To), Why: uuids.ReplaceAllStringFunc(m.Why, name), Busy: m.Busy})
 	}
 	return moves, err
+}
+
+// distinctNames is nodeNames, but adds the start of the UUID to an absent node whose name a running node
+// has taken. A plan would otherwise move a replica from "n2" to "n2".
+func (c *call) distinctNames() func(id string) string {
+	name := c.nodeNames()
+	running := map[string][]string{} // UUIDs by name
+	for m := range c.node.Members() {
+		if m.State == node.MemberAlive {
+			running[m.Name] = append(running[m.Name], m.ID)
+		}
+	}
+	return func(id string) string {
+		if ids := running[name(id)]; len(ids) > 0 && !slices.Contains(ids, id) {
+			return fmt.Sprintf("%s (%.8s)", name(id), id)
+		}
+		return name(id)
+	}
 }
 
 // nodeNames returns a function that maps a node's UUID to its name, if that is known.

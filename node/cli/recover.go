@@ -1,8 +1,10 @@
 package cli
 
 import (
-	"cmp"
+	"fmt"
+	"slices"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -80,13 +82,9 @@ func (s *stream) recoveryPlan(plan node.RecoveryPlan) {
 	}
 	nodes.flush()
 	s.line("\nThese shards continue:")
-	shards := s.table("SHARD FROM ON MAY-BE-LOST")
+	shards := s.table("SHARD FROM ON ID MAY-BE-LOST")
 	for _, x := range plan.Shards {
-		name := strconv.Itoa(x.Shard)
-		if x.Shard == 0 {
-			name = "system"
-		}
-		shards.row(name, x.From, cmp.Or(x.Node.Name, x.Node.ID), x.MayBeLost)
+		shards.row(shardOrSystem(x.Shard), x.From, x.Node.Name, fmt.Sprintf("%.8s", x.Node.ID), x.MayBeLost)
 	}
 	shards.flush()
 	s.line("")
@@ -94,4 +92,58 @@ func (s *stream) recoveryPlan(plan node.RecoveryPlan) {
 		s.line("- %v", consequence)
 	}
 	s.line("")
+}
+
+func shardOrSystem(id int) string {
+	if id == 0 {
+		return "system"
+	}
+	return strconv.Itoa(id)
+}
+
+// recovered prints a line for the shards of each origin, and a line for the shards that hold their jobs.
+func (s *stream) recovered(all []node.RecoveredShard) {
+	var held []int
+	var groups [][]node.RecoveredShard
+	for _, x := range all {
+		if x.JobsHeld {
+			held = append(held, x.Shard)
+		}
+		// The system shard has no jobs and is rarely written, so its date would mislead.
+		if x.Shard == 0 {
+			continue
+		}
+		i := slices.IndexFunc(groups, func(g []node.RecoveredShard) bool {
+			sameKind := g[0].From == x.From && g[0].DataTime.IsZero() == x.DataTime.IsZero()
+			return sameKind && g[0].Time.Sub(x.Time).Abs() < time.Second
+		})
+		if i < 0 {
+			groups = append(groups, []node.RecoveredShard{x})
+		} else {
+			groups[i] = append(groups[i], x)
+		}
+	}
+	for _, group := range groups {
+		var ids []int
+		for _, x := range group {
+			ids = append(ids, x.Shard)
+		}
+		oldest := slices.MinFunc(group, func(a, b node.RecoveredShard) int { return a.DataTime.Compare(b.DataTime) })
+		s.line("Recovery: %v, %v%v", date(oldest.Time), shardList(ids), recoveredFrom(oldest))
+	}
+	if len(held) > 0 {
+		s.line("Held:     the jobs of %v", shardList(held))
+	}
+}
+
+func recoveredFrom(x node.RecoveredShard) safe {
+	switch {
+	case x.From == "":
+		return ""
+	case x.From == "empty":
+		return ", without any data"
+	case x.DataTime.IsZero():
+		return text(", from a %v of unknown date", x.From)
+	}
+	return text(", from a %v of %v", x.From, date(x.DataTime))
 }

@@ -87,6 +87,7 @@ func (s *stream) status(st admin.Status) {
 	if st.Restored != nil {
 		s.line("Restored: %v, from a backup of %v", date(st.Restored.Time), date(st.Restored.BackupTime))
 	}
+	s.recovered(st.Recovered)
 	if len(st.Pending) > 0 {
 		s.line("Pending:  a bootstrap that needs the nodes %v", joinSome(pendingNames(st), 7))
 	}

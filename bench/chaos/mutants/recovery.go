@@ -56,5 +56,45 @@ func recoveryMutants() []mutant {
 		testPkg: scenarios, run: "TestStoppedShard_SurvivesRollout", check: "a write is lost",
 		from: "m.Apply(tail)",
 		to:   "m.Apply(nil)",
+	}, {
+		name: "expelled-node-is-not-told", pkg: recovery,
+		testPkg: scenarios, run: "TestRestart_NewMembersTellRemovedNodes", check: "replica of the replaced group",
+		from: "len(s.Peers.Gossip.Select(hasTakenAddress)) > 0",
+		to:   "len(s.Peers.Gossip.Select(hasTakenAddress)) >= 0",
+	}, {
+		name: "restart-ignores-silent-nodes", pkg: recovery,
+		testPkg: scenarios, run: "TestRestart_NewMembersTellRemovedNodes", check: "replica of the replaced group",
+		from: "answered == len(asked)",
+		to:   "answered > 0",
+	}, {
+		name: "restart-ignores-layouts", pkg: recovery,
+		testPkg: scenarios, run: "TestRestart_UnknownNodesLeaveOldGroup", check: "replica of the replaced group",
+		from: "s.laterGroups(reply.GetPlan().GetLayout())",
+		to:   "s.laterGroups(nil)",
+	}, {
+		name: "restart-trusts-first-answer", pkg: owner,
+		testPkg: owner, run: "TestModel_RestartAfterRecovery", check: "revives the replaced group",
+		from: "2*c.Running > c.Nodes",
+		to:   "c.Running > 0",
+	}, {
+		name: "recovery-ignores-disk-space", pkg: recovery,
+		testPkg: scenarios, run: "TestRecover_CopyNeedsRoom", check: "want a refusal",
+		from: "b.needs(c) < m.Room",
+		to:   "m.Room >= 0",
+	}, {
+		name: "recovery-fills-disk", pkg: recovery,
+		testPkg: scenarios, run: "TestRecover_BackupNeedsRoom", check: "from a running node",
+		from: "s.Store.Room() == 0",
+		to:   "false",
+	}, {
+		name: "recovery-trusts-failed-dial", pkg: "node/internal/cluster/peer",
+		testPkg: scenarios, run: "TestRecover_ProbesWithNewConnection", check: "want a refusal",
+		from: "client.Call(ctx, addr, wire.MethodAsk, request)",
+		to:   "c.client.Call(ctx, addr, wire.MethodAsk, request)",
+	}, {
+		name: "recovery-trusts-old-survey", pkg: recovery,
+		testPkg: scenarios, run: "TestRecover_RefusesAfterSlowTransfer", check: "want a refusal",
+		from: "c.checkUnchanged(ctx, v)",
+		to:   "error(nil)",
 	}}
 }

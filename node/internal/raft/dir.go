@@ -23,7 +23,7 @@ func (h *Host) prepareDir() error {
 		return err
 	}
 	// A restore writes logs but no directory.
-	ran := slices.ContainsFunc(replicas, func(id raftio.NodeInfo) bool { return !c.Log.OnlySeeded(id) })
+	ran := slices.ContainsFunc(replicas, func(id raftio.NodeInfo) bool { return !c.Log.OnlyImported(id) })
 	if _, err := c.FS.Stat(filepath.Join(dir, flagFile)); ran && errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("%w: the log has %d replicas and %s no %s", ErrDataMissing, len(replicas), dir, flagFile)
 	}

@@ -12,16 +12,16 @@ import (
 )
 
 // Joined reports whether a replica has joined a group that existed before it; see FirstJoined.
-func Joined(replica uint64) bool { return replica >= FirstJoined && !owner.IsSeed(replica) }
+func Joined(replica uint64) bool { return replica >= FirstJoined && !owner.IsFirstReplica(replica) }
 
-// SeedIndex returns the applied index with which the group of a recovery begins. The groups of a
+// ImportIndex returns the applied index with which the group of a recovery begins. The groups of a
 // shard have different indexes, so the IDs of their membership changes differ too.
-func SeedIndex(epoch uint64) uint64 { return epoch << 40 }
+func ImportIndex(epoch uint64) uint64 { return epoch << 40 }
 
-// Seed durably writes the log of a new group whose only member is the epoch's seed on this node. The
+// Import durably writes the log of a new group whose only member is its first replica, on this node. The
 // state must have been written before. Replicas that join the group are sent that state.
-func (h *Host) Seed(shard, epoch uint64) error {
-	index, id := SeedIndex(epoch), owner.Seed(epoch)
+func (h *Host) Import(shard, epoch uint64) error {
+	index, id := ImportIndex(epoch), owner.FirstReplica(epoch)
 	snapshot := pb.Snapshot{
 		ShardID: shard, Index: index, OnDiskIndex: index, Term: owner.EpochStart(epoch),
 		Type: pb.OnDiskStateMachine, Dummy: true, Imported: true,
@@ -30,9 +30,9 @@ func (h *Host) Seed(shard, epoch uint64) error {
 	return h.c.Log.Do(func() error { return h.c.Log.ImportSnapshot(snapshot, id) })
 }
 
-// OnlySeeded reports whether the replica's log is as Seed left it.
-func (h *Host) OnlySeeded(r Replica) bool {
-	return h.c.Log.OnlySeeded(raftio.NodeInfo{ShardID: r.Shard, ReplicaID: r.ID})
+// OnlyImported reports whether the replica's log is as Import left it.
+func (h *Host) OnlyImported(r Replica) bool {
+	return h.c.Log.OnlyImported(raftio.NodeInfo{ShardID: r.Shard, ReplicaID: r.ID})
 }
 
 // AwaitStopped waits until a replica that was stopped changes neither its log nor its state.

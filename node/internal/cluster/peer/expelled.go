@@ -1,49 +1,58 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"slices"
-	"sync"
 
-	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/node/internal/wire"
+	"github.com/oarlock/oarlock/transport/rpc"
 )
 
-// Expelled reports whether a recovery has removed the node. No request goes to such a node, and its own
-// requests are refused with a code that stops it.
+// The topics of Node.Ask that are used outside package recovery.
+const (
+	// RecoveryPingTopic is answered by every node whose binary knows of recoveries.
+	RecoveryPingTopic = "oarlock/recovery/ping"
+	// ExpelledTopic tells a node that a recovery has removed it. The node accepts this notice even while
+	// it is starting, and stops.
+	ExpelledTopic = "oarlock/recovery/expelled"
+)
+
+// Expelled reports whether a recovery has removed the node. Such a node gets no requests but notices, and
+// its own requests are refused with a code that stops it.
 func (c *Client) Expelled(node string) bool {
 	return c.dir != nil && slices.Contains(c.dir.State().Recovery.Expelled, node)
 }
 
-// CheckExpelled returns datadir.ErrExpelled if a recovery has removed this node. Call it before the
-// replicas start, because two expelled nodes may be a quorum of their former group.
-//
-// CheckExpelled asks the last known addresses until a running node of the cluster answers, for up to
-// half an election timeout. If none answers, the node learns of its removal with a later request.
-func (c *Client) CheckExpelled(ctx context.Context, cluster string) error {
-	if c.Expelled(c.rt.ID.Node) {
-		return datadir.ErrExpelled
-	}
-	ctx, cancel := context.WithTimeout(ctx, c.rt.Timing().Election/2)
-	defer cancel()
-	header := c.Header()
-	header.Cluster = cluster
-	var wg sync.WaitGroup
-	for id, addr := range c.Known.Peers() {
-		if c.Expelled(id) {
-			continue
-		}
-		wg.Go(func() { // Stops with the answer or with ctx.
-			reply := &wire.AskReply{}
-			err := c.call(ctx, c.briefClient, addr, wire.MethodAsk, &wire.AskRequest{Header: header, Topic: []byte(RecoveryPingTopic), To: id}, reply)
-			if err == nil && reply.GetFound() {
-				cancel()
-			}
-		})
-	}
-	wg.Wait()
-	return c.rt.Err()
+// LastAddr returns the latest address that this node knows of another node, or "".
+func (c *Client) LastAddr(node string) string {
+	addr, _ := c.Gossip.Addr(node)
+	return cmp.Or(addr, c.Known.Peers()[node])
 }
 
-// RecoveryPingTopic is a topic of Node.Ask that every node answers if its binary knows of recoveries.
-const RecoveryPingTopic = "oarlock/recovery/ping"
+// CallAddrBriefly is CallAddr over a connection that is soon closed.
+func (c *Client) CallAddrBriefly(ctx context.Context, addr string, method uint16, q, reply wire.Message) error {
+	return c.call(ctx, c.briefClient, addr, method, q, reply)
+}
+
+// AskMissing sends a question to a node that a recovery has removed or would remove, and reports
+// whether that node knows the topic.
+//
+// Each call dials, because an earlier dial that has failed or still hangs would hide the node's return.
+// Unlike with other calls, a refusal cannot stop this node, because the other node has no say.
+func (c *Client) AskMissing(ctx context.Context, node, addr, topic string, question []byte) (found bool, err error) {
+	q := &wire.AskRequest{Header: c.Header(), To: node, Topic: []byte(topic), Body: question}
+	request, err := q.MarshalVT()
+	if err != nil {
+		return false, err
+	}
+	client := rpc.NewClient(c.transport, &rpc.Options{DialTimeout: pingDialTimeout, Lookup: c.rt.Env.Lookup})
+	defer client.Close()
+	body, err := client.Call(ctx, addr, wire.MethodAsk, request)
+	if err != nil {
+		return false, err
+	}
+	reply := &wire.AskReply{}
+	err = reply.UnmarshalVT(body)
+	return reply.GetFound(), err
+}

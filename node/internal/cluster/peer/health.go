@@ -19,6 +19,20 @@ func (c *Client) Name(id string) string {
 	return cmp.Or(m.Name, GuestName(id))
 }
 
+// Label names a node for people. A replacement often has the name of the node that it replaces, so the
+// ambiguous name of an absent node is followed by the start of the UUID.
+func (c *Client) Label(id string) string {
+	name := c.Name(id)
+	if name == "" {
+		return id
+	}
+	namesakes := c.Gossip.Select(func(m membership.Member) bool { return m.Name == name })
+	if len(namesakes) > 1 && !c.isUp(id) {
+		return fmt.Sprintf("%s (%.8s)", name, id)
+	}
+	return name
+}
+
 // Up reports whether a member's process probably runs. A suspect member counts, because any delay
 // causes suspicion.
 func Up(m membership.Member) bool {

@@ -148,7 +148,7 @@ func (p *Planner) survey(ctx context.Context) (in place.Input, m *topology.Map, 
 		for _, r := range set.GetReplicas() {
 			shard.Nodes = append(shard.Nodes, r.GetNode())
 		}
-		shard.Recovered = len(shard.Nodes) == 1 && owner.IsSeed(set.GetReplicas()[0].GetId())
+		shard.Recovered = len(shard.Nodes) == 1 && owner.IsFirstReplica(set.GetReplicas()[0].GetId())
 		p.trackProgress(s, set.GetGeneration(), reports[s], &shard)
 		in.Shards = append(in.Shards, shard)
 	}

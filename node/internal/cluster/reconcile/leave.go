@@ -34,5 +34,5 @@ func (rc *Reconciler) LeaveReplacedGroup(ctx context.Context, local *shard.Local
 // keptForRecovery reports whether package recovery decides when the replica's data is deleted.
 func (rc *Reconciler) keptForRecovery(shard, replica uint64) bool {
 	local := rc.shards.Locals[shard]
-	return !rc.MayRun(local, replica) || owner.IsSeed(replica) && replica == local.LocalReplica()
+	return !rc.MayRun(local, replica) || owner.IsFirstReplica(replica) && replica == local.LocalReplica()
 }

@@ -90,19 +90,19 @@ func (rc *Reconciler) startReplica(local *shard.Local, id uint64, ranBefore, add
 	if !rc.MayRun(local, id) {
 		return nil, errReplacedGroup
 	}
-	seed := owner.IsSeed(id)
-	if seed { // The node must not forget a group that has served.
+	recovered := owner.IsFirstReplica(id)
+	if recovered { // The node must not forget a group that has served.
 		if err := rc.cluster.SaveLayout(); err != nil {
 			return nil, err
 		}
 	}
-	rep, err := local.StartReplica(id, topology.ByID(rc.cluster.Plan.GetSets()[local.ID]), ranBefore || seed, added)
+	rep, err := local.StartReplica(id, topology.ByID(rc.cluster.Plan.GetSets()[local.ID]), ranBefore || recovered, added)
 	if err != nil {
 		return nil, err
 	}
 	// No other node is known, except for those that left permanently.
 	alone := !rc.rt.Config.HasSeeds() && len(rc.peers.Known.Peers()) == 0 && len(local.Present()) == 1
-	if alone || seed && added {
+	if alone || recovered && added {
 		rc.raft.LeadAlone(local.ID)
 	}
 	return rep, nil

@@ -16,10 +16,14 @@ type acceptRequest struct {
 	Layouts []*wire.ReplicaSet
 	Expel   []string
 	Intents map[int]owner.Intent
+	Notes   datadir.RecoveryNotes
 }
 
 // accept durably leaves the old groups. It fails if this node has a better copy than an intent names,
 // which is certain only once the replica has stopped.
+//
+// The intents are stored before the replicas stop, so a crash cannot bring a replica back. The answer is
+// sent after they have stopped, so the new group can count all old leases and sessions from its start.
 func (s *Service) accept(ctx context.Context, q acceptRequest) (none struct{}, err error) {
 	s.Cluster.LearnAll(q.Layouts)
 	if err := s.store(ctx, q); err != nil {
@@ -43,7 +47,9 @@ func (s *Service) accept(ctx context.Context, q acceptRequest) (none struct{}, e
 	return none, err
 }
 
-// store accepts all intents or none.
+// store accepts all intents or none. The same write expels the missing nodes, which must not return to a
+// group that this node has left. It also raises the directory's format, because an older binary would
+// ignore the intents and vote again.
 func (s *Service) store(ctx context.Context, q acceptRequest) error {
 	if err := s.deciding.Lock(ctx); err != nil {
 		return err
@@ -57,9 +63,11 @@ func (s *Service) store(ctx context.Context, q acceptRequest) error {
 			return fmt.Errorf("another recovery of shard %d is ahead", id)
 		}
 	}
+	notes, _ := q.Notes.Merge(s.lastAddresses(q.Expel))
 	return s.Dir.Update(func(st *datadir.State) bool {
 		maps.Copy(st.Recovery.Intents, q.Intents)
 		st.Expel(q.Expel...)
+		st.RecoveryNotes, _ = st.RecoveryNotes.Merge(notes)
 		st.Newest = max(st.Newest, base.RecoveryFormat)
 		return true
 	})

@@ -41,6 +41,10 @@ func parseConfirmation(text string, shards int) (Plan, error) {
 }
 
 // covers returns nil if the plan for the survey does no more than the confirmed plan p allows.
+//
+// Minutes may pass while a person reads a plan. That person has checked only the listed nodes, and has
+// accepted only the listed loss. Another source or a better copy needs no new consent. A shard that is
+// in a later epoch and works has been recovered already, which makes a repeated call harmless.
 func (p Plan) covers(v survey, now Plan) error {
 	changed := func(what string) error {
 		return fmt.Errorf("%w: the plan is outdated, because %s: make a new plan", base.ErrConflict, what)

@@ -46,6 +46,9 @@ type Step struct {
 	Origin  Origin
 	Source  Copy            // the node that starts the new group, and the position of its data
 	Section *backup.Section // with FromBackup
+	Date    time.Time       // of the backup, or of the copy's last write; zero if unknown
+	// Replaced means that the group had gone on without the copy's replica, as far as any member knows.
+	Replaced bool
 }
 
 // Plan returns what a recovery would do now, or why it is refused. It changes nothing.
@@ -61,6 +64,8 @@ func (s *Service) Plan(ctx context.Context, o Options) (Plan, error) {
 	}
 }
 
+// planNow needs two surveys. The first finds the missing nodes. In the second, every member tries to
+// reach them, because a node that only the coordinator cannot reach is not lost.
 func (s *Service) planNow(ctx context.Context, o Options) (Plan, error) {
 	var missing []string
 	for _, x := range s.survey(ctx, s.members(false), reportRequest{}).stopped() {
@@ -70,10 +75,15 @@ func (s *Service) planNow(ctx context.Context, o Options) (Plan, error) {
 	if err := cmp.Or(context.Cause(ctx), s.checkSilent(v), s.checkComplete(v)); err != nil {
 		return Plan{}, err
 	}
-	return s.plan(v, o)
+	plan, err := s.plan(v, o)
+	if err != nil || len(plan.Steps) == 0 {
+		return plan, err
+	}
+	return plan, s.chooseSources(ctx, v, plan.Steps)
 }
 
-// inspect verifies the backup, if there is one.
+// inspect verifies the backup, if there is one. It reads the whole file now, because damage must not come
+// to light after the missing nodes have been expelled.
 func (s *Service) inspect(ctx context.Context, o *Options) (err error) {
 	if o.Backup == nil {
 		return nil
@@ -94,7 +104,8 @@ func (s *Service) inspect(ctx context.Context, o *Options) (err error) {
 	return nil
 }
 
-// checkSilent refuses if a probed node has answered any member.
+// checkSilent refuses if a probed node has answered any member. That node may still be granting locks.
+// Silence does not prove the opposite, which is why an operator must confirm.
 func (s *Service) checkSilent(v survey) error {
 	for id, r := range v.reports {
 		if len(r.Reached) > 0 {
@@ -123,6 +134,9 @@ func (s *Service) checkComplete(v survey) error {
 	return nil
 }
 
+// plan chooses the data from which each stopped shard continues. By Raft's rule, the most advanced copy has
+// every committed entry that any other copy has. The system shard cannot start empty, because it would
+// forget which replica IDs have voted. The sources are provisional until chooseSources has run.
 func (s *Service) plan(v survey, o Options) (Plan, error) {
 	p := Plan{Names: v.names()}
 	var lacking []int
@@ -147,7 +161,8 @@ func (s *Service) plan(v survey, o Options) (Plan, error) {
 	return p, nil
 }
 
-// preferBackup uses a backup on the given node if it is ahead of every copy. info may be nil.
+// preferBackup uses a backup on the given node if it is ahead of every copy. An equal copy is better,
+// because it also knows the holds. info may be nil.
 func (step *Step) preferBackup(info *backup.Info, node string) {
 	if info == nil {
 		return
@@ -155,6 +170,7 @@ func (step *Step) preferBackup(info *backup.Info, node string) {
 	for _, section := range info.Copies {
 		if at := (Position{section.Term, section.Index}); section.Shard == step.Shard && at.compare(step.Source.Position) > 0 {
 			step.Origin, step.Source, step.Section = FromBackup, Copy{Position: at, Node: node}, section
+			step.Date = section.Time
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/raft"
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
 	"github.com/oarlock/oarlock/node/internal/storage/backup"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport/rpc"
 )
@@ -29,8 +30,9 @@ type Copy struct {
 }
 
 type reportRequest struct {
-	Layouts      []*wire.ReplicaSet // what the sender knows
-	Probe        []string           // nodes that the receiver tries to reach
+	Layouts      []*wire.ReplicaSet    // what the sender knows
+	Notes        datadir.RecoveryNotes `json:",omitzero"`
+	Probe        []string              // nodes that the receiver tries to reach
 	SparesWanted bool
 }
 
@@ -38,8 +40,9 @@ type reportRequest struct {
 type report struct {
 	Layouts  []*wire.ReplicaSet
 	Expelled []string
-	Reached  []string          // the probed nodes that have answered
-	Names    map[string]string // of the probed nodes, which a new member has never met
+	Notes    datadir.RecoveryNotes `json:",omitzero"`
+	Reached  []string              // the probed nodes that have answered
+	Names    map[string]string     // of the probed nodes, which a new member has never met
 	Format   uint32
 	// HasRoom means that the node may store more, and is not about to stop.
 	HasRoom bool
@@ -49,12 +52,15 @@ type report struct {
 type shardReport struct {
 	Copy    Copy              `json:",omitzero"`
 	Intent  owner.Intent      `json:",omitzero"`
-	Running uint64            `json:",omitzero"` // the replica that runs, or the seed that is about to run
+	Running uint64            `json:",omitzero"` // the replica that runs, or the first replica that is about to run
 	Voters  map[uint64]string `json:",omitzero"` // as that replica knows them
 	Owns    bool              `json:",omitzero"`
 }
 
+// report answers a survey. The answer may be outdated at once, so accept and commit check again what
+// safety depends on. A starting node sends no report, because its replicas would seem to be lost.
 func (s *Service) report(ctx context.Context, q reportRequest) (report, error) {
+	s.learnNotes(q.Notes)
 	s.Cluster.LearnAll(q.Layouts)
 	if q.SparesWanted {
 		s.sparesWanted.Store(true)
@@ -64,8 +70,9 @@ func (s *Service) report(ctx context.Context, q reportRequest) (report, error) {
 	for _, id := range q.Probe {
 		r.Names[id] = s.Peers.Name(id)
 	}
-	// The layouts come first, so that no report has a new group without its seed.
+	// The layouts come first, so that no report has a new group without its first replica.
 	r.Layouts, r.Expelled = s.Cluster.Layouts(), s.Dir.State().Recovery.Expelled
+	r.Notes = s.Dir.State().RecoveryNotes
 	copies, err := s.copies()
 	if err != nil || s.Runtime.Config.NoReplicas && len(copies) == 0 {
 		return r, err
@@ -76,8 +83,8 @@ func (s *Service) report(ctx context.Context, q reportRequest) (report, error) {
 		x := shardReport{Copy: copies[id], Intent: s.Dir.State().Recovery.Intents[id], Owns: local.Owned() != nil}
 		if rep := local.Replica(); rep != nil && s.Reconciler.MayRun(local, rep.ID) {
 			x.Running, x.Voters = rep.ID, rep.Voting()
-		} else if seed := local.LocalReplica(); owner.IsSeed(seed) && s.Reconciler.MayRun(local, seed) {
-			x.Running = seed
+		} else if first := local.LocalReplica(); owner.IsFirstReplica(first) && s.Reconciler.MayRun(local, first) {
+			x.Running = first
 		}
 		r.Shards[id] = x
 	}
@@ -94,9 +101,12 @@ func (s *Service) hasRoom() bool {
 func (s *Service) probe(ctx context.Context, nodes []string) (reached []string) {
 	ctx, cancel := context.WithTimeout(ctx, s.Runtime.AttemptTimeout())
 	defer cancel()
-	_, errs := each(nodes, func(id string) (struct{}, error) {
-		q := &wire.AskRequest{Header: s.Peers.Header(), To: id, Topic: []byte(peer.RecoveryPingTopic)}
-		return struct{}{}, s.Peers.CallBriefly(ctx, id, wire.MethodAsk, q, &wire.AskReply{})
+	_, errs := each(nodes, func(id string) (bool, error) {
+		addr, known := s.Peers.Gossip.Addr(id)
+		if !known || s.Peers.Expelled(id) { // An expelled node cannot rejoin, so it must not block a repeated recovery.
+			return false, peer.ErrNoAddress
+		}
+		return s.Peers.AskMissing(ctx, id, addr, peer.RecoveryPingTopic, nil)
 	})
 	for i, err := range errs {
 		if isAnswer(err) {
@@ -106,7 +116,8 @@ func (s *Service) probe(ctx context.Context, nodes []string) (reached []string) 
 	return reached
 }
 
-// isAnswer reports whether the outcome of a request may come from the node that it was meant for.
+// isAnswer reports whether the outcome of a request may come from the node that it was meant for. In
+// doubt it says yes, because a wrong yes only delays a recovery.
 func isAnswer(err error) bool {
 	if remote, ok := errors.AsType[*rpc.RemoteError](err); ok {
 		return remote.Code != wire.CodeForeign && !peer.IsReplaced(err)
@@ -129,7 +140,7 @@ func (s *Service) copies() (map[int]Copy, error) {
 	}
 	for _, r := range replicas {
 		id := int(r.Shard)
-		if s.Cluster.Shard(id) == nil || s.isUnusedSeed(r) {
+		if s.Cluster.Shard(id) == nil || s.isAbandoned(r) {
 			continue
 		}
 		last, err := s.Raft.LastEntry(r)
@@ -143,9 +154,10 @@ func (s *Service) copies() (map[int]Copy, error) {
 	return best, nil
 }
 
-// isUnusedSeed reports whether the replica is left from a recovery that was not committed.
-func (s *Service) isUnusedSeed(r raft.Replica) bool {
-	return owner.IsSeed(r.ID) && r.ID != s.local(int(r.Shard)).LocalReplica() && s.Raft.OnlySeeded(r)
+// isAbandoned reports whether the replica is left from a recovery that was not committed. Such a
+// replica must not count as a copy, because its high term would beat copies that have more writes.
+func (s *Service) isAbandoned(r raft.Replica) bool {
+	return owner.IsFirstReplica(r.ID) && r.ID != s.local(int(r.Shard)).LocalReplica() && s.Raft.OnlyImported(r)
 }
 
 func spareReplica(id int, slot uint64) raft.Replica {

@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,16 +22,18 @@ import (
 	"github.com/oarlock/oarlock/node/internal/storage/disk"
 )
 
-// The topics of Node.Ask, besides peer.RecoveryPingTopic.
+// The topics of Node.Ask, besides those in package peer.
 const (
-	topicReport = "oarlock/recovery/report"
-	topicAccept = "oarlock/recovery/accept"
-	topicSeed   = "oarlock/recovery/seed"
-	topicKeep   = "oarlock/recovery/keep"
-	topicRead   = "oarlock/recovery/read"
+	topicReport  = "oarlock/recovery/report"
+	topicAccept  = "oarlock/recovery/accept"
+	topicStart   = "oarlock/recovery/seed" // The text is part of the protocol.
+	topicMeasure = "oarlock/recovery/measure"
+	topicSend    = "oarlock/recovery/send"
+	topicKeep    = "oarlock/recovery/keep"
+	topicRead    = "oarlock/recovery/read"
 )
 
-// workTimeout limits a request that copies a whole shard.
+// workTimeout limits a request that reads a whole shard.
 const workTimeout = time.Hour
 
 // Config is what a Service works on.
@@ -63,7 +64,8 @@ type Service struct {
 // A Handler answers a topic of Node.Ask.
 type Handler = func(ctx context.Context, from string, question []byte) ([]byte, error)
 
-// New returns a service. Register its Handlers, and call Run on a node with a directory.
+// New returns a service. Register its Handlers and run FetchNotes. A node with a directory also calls
+// LearnBeforeRestart, and then runs Run and NotifyExpelled.
 func New(c Config) *Service {
 	s := &Service{Config: c, working: make([]syncx.Mutex, len(c.Cluster.Shards))}
 	s.deciding.Init()
@@ -79,7 +81,9 @@ func (s *Service) Handlers() map[string]Handler {
 		peer.RecoveryPingTopic: func(context.Context, string, []byte) ([]byte, error) { return nil, nil },
 		topicReport:            handler(s.report),
 		topicAccept:            handler(s.accept),
-		topicSeed:              handler(s.serveSeed),
+		topicStart:             handler(s.serveStart),
+		topicMeasure:           handler(s.measure),
+		topicSend:              handler(s.serveSend),
 		topicKeep:              handler(s.keep),
 		topicRead:              s.read,
 	}
@@ -89,7 +93,7 @@ func (s *Service) self() string { return s.Runtime.ID.Node }
 
 func (s *Service) local(id int) *shard.Local { return s.Routers.Routers[id].Local }
 
-func (s *Service) name(node string) string { return cmp.Or(s.Peers.Name(node), node) }
+func (s *Service) name(node string) string { return s.Peers.Label(node) }
 
 // checkShard validates a request to store something for a shard.
 func (s *Service) checkShard(id int) error {

@@ -135,6 +135,8 @@ func (s *Service) deleteObsolete(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// deleteIfReplicated asks the shard's owner, because a layout names replicas that may still be empty.
+// Until enough voters follow the log, another failure could make these copies the best that are left.
 func (s *Service) deleteIfReplicated(ctx context.Context, id int, copies []raft.Replica) error {
 	brief, cancel := context.WithTimeout(ctx, s.Runtime.AttemptTimeout())
 	defer cancel()
@@ -142,9 +144,11 @@ func (s *Service) deleteIfReplicated(ctx context.Context, id int, copies []raft.
 	if len(group.GetVoters())-len(group.GetLagging()) < min(s.Cluster.Replicas(), 3) {
 		return nil
 	}
+	// The record goes first, so that a crash never leaves the record of a copy without its data.
 	err := s.Dir.Update(func(st *datadir.State) bool {
 		_, had := st.Recovery.Spares[id]
 		delete(st.Recovery.Spares, id)
+		delete(st.SpareNotes, id)
 		return had
 	})
 	if err != nil {

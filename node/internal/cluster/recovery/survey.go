@@ -31,10 +31,12 @@ func (s *Service) members(clients bool) []string {
 	return set(ids)
 }
 
-// survey asks the nodes, except for those to be probed, and exchanges layouts with them.
+// survey asks the nodes, except for those to be probed, and exchanges layouts and notes with them. It
+// is safe to adopt any layout, because a node knows only layouts that were committed.
 func (s *Service) survey(ctx context.Context, nodes []string, q reportRequest) survey {
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(id string) bool { return id != s.self() && slices.Contains(q.Probe, id) })
 	q.Layouts = s.Cluster.Layouts()
+	q.Notes = s.Dir.State().RecoveryNotes
 	limit := s.Runtime.AttemptTimeout()
 	if len(q.Probe) > 0 {
 		limit *= 2
@@ -46,6 +48,7 @@ func (s *Service) survey(ctx context.Context, nodes []string, q reportRequest) s
 			v.failed[id] = errs[i]
 		} else {
 			v.add(id, reports[i])
+			s.learnNotes(reports[i].Notes)
 		}
 	}
 	s.Cluster.LearnAll(v.layouts)
@@ -110,7 +113,8 @@ func (v survey) voters(id int) map[uint64]string {
 	return topology.ByID(v.layouts[id])
 }
 
-// hasQuorum reports whether a shard has an owner, or a majority of its voters runs.
+// hasQuorum reports whether a shard has an owner, or a majority of its voters runs. Such a shard
+// can continue without any loss, so it is never recovered, even if it has no leader yet.
 func (v survey) hasQuorum(id int) bool {
 	voters, running := v.voters(id), 0
 	for node, r := range v.reports {

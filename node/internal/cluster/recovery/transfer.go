@@ -30,6 +30,16 @@ type keepRequest struct {
 	Shard    int
 	Copy     Copy
 	Transfer string
+	Note     datadir.CopyNote `json:",omitzero"`
+}
+
+type sendRequest struct {
+	Shard int
+	To    string
+}
+
+func (s *Service) serveSend(ctx context.Context, q sendRequest) (struct{}, error) {
+	return struct{}{}, s.sendToAny(ctx, q.Shard, []string{q.To})
 }
 
 // sendToAny passes this node's copy of a shard to the first node that takes it.
@@ -59,7 +69,7 @@ func (s *Service) send(ctx context.Context, id int, to string) error {
 	writing.Go(func() { // Stops at the end of the stream, or when r is closed.
 		w.CloseWithError(s.Store.Guard.Do(func() error { return out.write(w) }))
 	})
-	q := keepRequest{Shard: id, Copy: out.Copy, Transfer: uuid.NewString()}
+	q := keepRequest{Shard: id, Copy: out.Copy, Transfer: uuid.NewString(), Note: out.note}
 	s.transfers.Store(q.Transfer, r)
 	defer s.transfers.Delete(q.Transfer)
 	_, err = ask[struct{}](ctx, s, workTimeout, to, topicKeep, q)
@@ -69,6 +79,7 @@ func (s *Service) send(ctx context.Context, id int, to string) error {
 // outgoing is the content of a transfer.
 type outgoing struct {
 	Copy
+	note     datadir.CopyNote
 	snapshot *fsm.Snapshot
 	tail     []fsm.Entry
 }
@@ -83,6 +94,7 @@ func (s *Service) pin(ctx context.Context, id int, out *outgoing) error {
 	if err != nil || out.Node == "" {
 		return errors.Join(errors.New("the copy is gone"), err)
 	}
+	out.note = s.noteOn(id, out.Copy)
 	if rep := s.local(id).Replica(); rep != nil && out.stored == (raft.Replica{Shard: uint64(id), ID: rep.ID}) {
 		return s.pinRunning(ctx, id, out)
 	}
@@ -138,7 +150,8 @@ func (s *Service) read(_ context.Context, _ string, transfer []byte) ([]byte, er
 	return io.ReadAll(io.LimitReader(r.(*io.PipeReader), pageBytes))
 }
 
-// keep durably stores a spare copy. An earlier spare copy stays until the new copy is complete.
+// keep durably stores a spare copy. An earlier spare copy stays until the new copy is complete. The
+// record is written after the data is synced, because the sender may then leave with its disk.
 func (s *Service) keep(ctx context.Context, q keepRequest) (struct{}, error) {
 	return struct{}{}, s.exclusively(ctx, q.Shard, func() error {
 		if !s.hasRoom() {
@@ -153,13 +166,18 @@ func (s *Service) keep(ctx context.Context, q keepRequest) (struct{}, error) {
 			if s.Store.Low() {
 				return nil, base.ErrNoSpace
 			}
+			if err := s.checkRoom(); err != nil {
+				return nil, err
+			}
 			return s.Ask(ctx, q.Copy.Node, topicRead, []byte(q.Transfer))
 		}}
-		if err := s.Store.Guard.Do(func() error { return receive(s.Store.DB, spareReplica(q.Shard, spare.Slot), stream) }); err != nil {
-			return err
+		to := spareReplica(q.Shard, spare.Slot)
+		if err := s.Store.Guard.Do(func() error { return receive(s.Store.DB, to, stream) }); err != nil {
+			return errors.Join(err, s.Store.Guard.Do(func() error { return fsm.Destroy(s.Store.DB, to.Shard, to.ID) }))
 		}
 		return s.Dir.Update(func(st *datadir.State) bool {
 			st.Recovery.Spares[q.Shard] = spare
+			st.SpareNotes[q.Shard] = q.Note
 			return true
 		})
 	})

@@ -9,29 +9,29 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// SeedIndex is the applied index that the state of a seeded replica must have.
-const SeedIndex = 1
+// ImportIndex is the applied index that the state of an imported replica must have.
+const ImportIndex = 1
 
-// Seed writes, without syncing, the log of a group whose only member is the replica on node, and
+// Import writes, without syncing, the log of a group whose only member is the replica on node, and
 // whose state exists already. The log begins with a snapshot record instead of entries, so replicas
 // that join later are sent the state.
-func Seed(w pebble.Writer, shard, replica uint64, node string) error {
+func Import(w pebble.Writer, shard, replica uint64, node string) error {
 	p := prefixOf(raftio.NodeInfo{ShardID: shard, ReplicaID: replica})
 	members := map[uint64]string{replica: node}
 	snapshot := pb.Snapshot{
-		ShardID: shard, Index: SeedIndex, OnDiskIndex: SeedIndex, Term: 1,
+		ShardID: shard, Index: ImportIndex, OnDiskIndex: ImportIndex, Term: 1,
 		Type: pb.OnDiskStateMachine, Dummy: true, Imported: true,
-		Membership: pb.Membership{ConfigChangeId: SeedIndex, Addresses: members},
+		Membership: pb.Membership{ConfigChangeId: ImportIndex, Addresses: members},
 	}
 	return errors.Join(
 		w.Set(p.record(kindBootstrap), pb.MustMarshal(&pb.Bootstrap{Addresses: members, Type: snapshot.Type}), pebble.NoSync),
 		w.Set(p.record(kindSnapshot), pb.MustMarshal(&snapshot), pebble.NoSync),
-		w.Set(p.record(kindState), pb.MustMarshal(&pb.State{Term: snapshot.Term, Commit: SeedIndex}), pebble.NoSync),
+		w.Set(p.record(kindState), pb.MustMarshal(&pb.State{Term: snapshot.Term, Commit: ImportIndex}), pebble.NoSync),
 	)
 }
 
-// OnlySeeded reports whether the replica's log is as Seed left it.
-func (l *Log) OnlySeeded(id raftio.NodeInfo) bool {
+// OnlyImported reports whether the replica's log is as Import left it.
+func (l *Log) OnlyImported(id raftio.NodeInfo) bool {
 	r, err := l.replica(id)
 	if err != nil {
 		return false

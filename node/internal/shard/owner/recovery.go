@@ -11,11 +11,13 @@ func Epoch(number uint64) uint64 { return number / epochSize }
 // EpochStart returns the number at which the range of an epoch begins.
 func EpochStart(epoch uint64) uint64 { return epoch * epochSize }
 
-// Seed returns the ID of the replica with which the group of a recovery begins.
-func Seed(epoch uint64) uint64 { return EpochStart(epoch) + 1 }
+// FirstReplica returns the ID of the replica with which the group of a recovery begins.
+func FirstReplica(epoch uint64) uint64 { return EpochStart(epoch) + 1 }
 
-// IsSeed reports whether a recovery has created the replica.
-func IsSeed(replica uint64) bool { return Epoch(replica) > 0 && replica == Seed(Epoch(replica)) }
+// IsFirstReplica reports whether a recovery has created the replica.
+func IsFirstReplica(replica uint64) bool {
+	return Epoch(replica) > 0 && replica == FirstReplica(Epoch(replica))
+}
 
 // An Intent is one attempt to recover a shard. Every surviving node stores the intent before its
 // source starts the new group. The zero Intent stands for none. The JSON form is stored.
@@ -45,10 +47,29 @@ func MayStartGroup(stored, accepted Intent, known uint64) bool {
 }
 
 // MayRun reports whether a node may run a replica. A replica whose group the node has left never
-// votes or renews a session again. A seed waits until its layout has been adopted.
+// votes or renews a session again. A first replica waits until its layout has been adopted.
 func MayRun(replica uint64, stored Intent, known uint64) bool {
 	epoch := Epoch(replica)
 	left := epoch < known || stored.Epoch != 0 && epoch <= stored.From
-	early := IsSeed(replica) && epoch > known
+	early := IsFirstReplica(replica) && epoch > known
 	return !left && !early
+}
+
+// A RestartCheck is what a restarting node has found out before it runs its replicas. The node may have
+// missed a recovery, and may form a quorum of a replaced group with other nodes that have missed it.
+type RestartCheck struct {
+	Nodes   int // nodes with replicas, according to the node's own layouts
+	Running int // those that have answered, and that already run their replicas
+	// AllAnswered means that every node that this node knows or can find has sent its layouts.
+	AllAnswered bool
+	// Waited means that there was enough time for all answers, and for a notice from any member.
+	Waited bool
+}
+
+// MayResume reports whether a restarting node that has heard of no recovery may run its replicas. A few
+// answers prove nothing, because those nodes may have missed the same recovery, and any silent node may
+// be its survivor. The node cannot wait for ever, because a quorum must be able to start by itself.
+func MayResume(c RestartCheck) bool {
+	majorityRuns := 2*c.Running > c.Nodes
+	return majorityRuns || c.AllAnswered || c.Waited
 }

@@ -73,7 +73,7 @@ func (b *builder) fill(ctx context.Context, db *disk.Offline) error {
 	}
 	return db.Guard.Do(func() error {
 		for shard := range plan.GetSets() {
-			if err := raftlog.Seed(db.DB, uint64(shard), firstReplica, plan.GetProposer()); err != nil {
+			if err := raftlog.Import(db.DB, uint64(shard), firstReplica, plan.GetProposer()); err != nil {
 				return err
 			}
 		}
@@ -92,7 +92,7 @@ func (b *builder) fill(ctx context.Context, db *disk.Offline) error {
 func (b *builder) importShard(ctx context.Context, db *disk.Offline, s *ShardReport) error {
 	plan := b.report.Plan
 	start := fsm.Summary{
-		Version: plan.GetFormat(), Applied: raftlog.SeedIndex,
+		Version: plan.GetFormat(), Applied: raftlog.ImportIndex,
 		Token: fsm.Token(plan.GetRestored().GetBase()), Revision: fsm.Revision(plan.GetRestored().GetBase()),
 	}
 	if s.Section != nil {

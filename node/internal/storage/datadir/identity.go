@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"slices"
 
 	"github.com/google/uuid"
@@ -45,6 +46,10 @@ type State struct {
 	ClusterName string `json:"cluster_name,omitempty"`
 	// Recovery is what the node has stored for the recovery of stopped shards, from format 6 on.
 	Recovery Recovery `json:"recovery,omitzero"`
+	// RecoveryNotes and SpareNotes are outside Recovery, because release 0.6.0 preserves only unknown
+	// fields of the top level. SpareNotes describes the spare copies, by shard.
+	RecoveryNotes RecoveryNotes    `json:"recovery_notes,omitzero"`
+	SpareNotes    map[int]CopyNote `json:"spare_notes,omitempty"`
 
 	// Plan is the decoded RawPlan, or nil. Save encodes it again.
 	Plan *wire.Plan `json:"-"`
@@ -146,6 +151,7 @@ func (d *Dir) Update(change func(st *State) bool) error {
 	before := d.state
 	d.state.Refused, d.state.Joined = slices.Clone(before.Refused), slices.Clone(before.Joined)
 	d.state.Recovery = before.Recovery.clone()
+	d.state.SpareNotes = maps.Collect(maps.All(before.SpareNotes))
 	if !change(&d.state) {
 		return nil
 	}

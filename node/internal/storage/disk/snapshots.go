@@ -81,6 +81,5 @@ func (s *Store) NoRoom(a raftnet.Arrival, restored func(raftnet.Arrival) bool) b
 	if err != nil { // The free space is unknown.
 		return false
 	}
-	free := u.AvailBytes - min(u.AvailBytes, lowThreshold(u)/4)
-	return !s.incoming.fits(a, free, s.rt.Clock.Now(), restored)
+	return !s.incoming.fits(a, usable(u), s.rt.Clock.Now(), restored)
 }

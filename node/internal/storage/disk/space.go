@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
+	"github.com/oarlock/oarlock/node/internal/storage/writeback"
 )
 
 const (
@@ -21,11 +22,7 @@ const (
 	// is being copied or restarted in the meantime needs them.
 	CompactKeeps       = 4 << 20
 	spaceCheckInterval = time.Second
-	// lowSpaceBytes is the number of free bytes below which a disk is nearly full. A small disk
-	// uses a twentieth of its size instead. The margin is enough for the work that continues, and
-	// to notice the shortage in time.
-	lowSpaceBytes = 256 << 20
-	// lowInodes is the same margin for inodes. The database and the snapshots keep creating files.
+	// lowInodes is lowThreshold for inodes. The database and the snapshots keep creating files.
 	lowInodes = 4096
 	// By default the histories of all shards share an eighth of the disk. The rest is for records,
 	// Raft logs, snapshots, and deleted data that Pebble has yet to reclaim.
@@ -67,7 +64,7 @@ func (s *Store) WatchSpace(ctx context.Context, hooks SpaceHooks) {
 }
 
 // lowThreshold returns the number of free bytes below which the disk is nearly full.
-func lowThreshold(u vfs.DiskUsage) uint64 { return min(lowSpaceBytes, u.TotalBytes/20) }
+func lowThreshold(u vfs.DiskUsage) uint64 { return writeback.Margin(u) }
 
 // Inodes counts the inodes of the volume. The total is zero if it is unknown or unlimited.
 func (s *Store) Inodes() (free, total uint64) {

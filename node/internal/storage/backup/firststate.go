@@ -37,17 +37,19 @@ func replayOptions(firstFormat uint32) fsm.Options {
 	return fsm.Options{FirstVersion: firstFormat, Wanted: func(uint64) bool { return false }}
 }
 
-// A Seed is the first state of a recovered shard, in the database of a running node. Its methods
+// A FirstState is the first state of a recovered shard, in the database of a running node. Its methods
 // replace what an earlier attempt has left, and do not sync. Call them under the database's guard.
-type Seed struct {
+type FirstState struct {
 	DB      *pebble.DB
 	Replica raft.Replica
 	Applied uint64
 	Base    uint64 // all new tokens and revisions are greater
+	// CheckRoom is called before each page is written. Its error ends the write.
+	CheckRoom func() error
 }
 
 // FromSnapshot writes the jobs, records and holds of a snapshot, and then the given records.
-func (s Seed) FromSnapshot(ctx context.Context, from *fsm.Snapshot, records []fsm.Record) error {
+func (s FirstState) FromSnapshot(ctx context.Context, from *fsm.Snapshot, records []fsm.Record) error {
 	sum, err := from.Summary()
 	if err != nil {
 		return err
@@ -56,7 +58,7 @@ func (s Seed) FromSnapshot(ctx context.Context, from *fsm.Snapshot, records []fs
 		if err := im.Holds(from); err != nil {
 			return err
 		}
-		if err := exportAll(ctx, from, keeper{im}); err != nil {
+		if err := exportAll(ctx, from, keeper{im}, s.CheckRoom); err != nil {
 			return err
 		}
 		for _, r := range records {
@@ -69,21 +71,24 @@ func (s Seed) FromSnapshot(ctx context.Context, from *fsm.Snapshot, records []fs
 }
 
 // FromFile writes the jobs and records of a section of a backup, as Restore does.
-func (s Seed) FromFile(ctx context.Context, file io.ReadSeeker, from *Section) error {
+func (s FirstState) FromFile(ctx context.Context, file io.ReadSeeker, from *Section) error {
 	sum := fsm.Summary{Version: from.Format, Token: from.Token, Revision: from.Revision, Passed: from.Passed}
 	return s.write(sum, func(im *fsm.Importer) error {
 		return new(builder).readSection(ctx, file, from, func(items []byte) error {
+			if err := s.CheckRoom(); err != nil {
+				return err
+			}
 			return decodeItems(items, &from.Copy, sorter{&ShardReport{}, im})
 		})
 	})
 }
 
 // Empty writes a state without jobs and records.
-func (s Seed) Empty() error {
+func (s FirstState) Empty() error {
 	return s.write(fsm.Summary{}, func(*fsm.Importer) error { return nil })
 }
 
-func (s Seed) write(old fsm.Summary, fill func(*fsm.Importer) error) error {
+func (s FirstState) write(old fsm.Summary, fill func(*fsm.Importer) error) error {
 	if used := max(uint64(old.Token), uint64(old.Revision)); used >= s.Base {
 		return fmt.Errorf("%w: the shard has used the number %d, and would continue from %d: check the clocks", base.ErrInvalid, used, s.Base)
 	}
@@ -101,17 +106,23 @@ func (s Seed) write(old fsm.Summary, fill func(*fsm.Importer) error) error {
 	if err == nil {
 		err = im.Finish()
 	}
+	if err != nil { // An incomplete state only takes space.
+		err = errors.Join(err, fsm.Destroy(s.DB, s.Replica.Shard, s.Replica.ID))
+	}
 	return errors.Join(err, im.Close())
 }
 
 // Values returns the values of all records of a small snapshot, by key.
 func Values(ctx context.Context, from *fsm.Snapshot) (map[string][]byte, error) {
 	values := valueMap{}
-	return values, exportAll(ctx, from, keeper{values})
+	return values, exportAll(ctx, from, keeper{values}, ctx.Err)
 }
 
-func exportAll(ctx context.Context, from *fsm.Snapshot, v fsm.Visitor) (err error) {
+func exportAll(ctx context.Context, from *fsm.Snapshot, v fsm.Visitor, beforePage func() error) (err error) {
 	for position := []byte{}; position != nil && err == nil; {
+		if err := beforePage(); err != nil {
+			return err
+		}
 		position, err = from.Export(position, pageBytes, v)
 		err = cmp.Or(err, context.Cause(ctx))
 	}

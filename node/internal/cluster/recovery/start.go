@@ -20,41 +20,44 @@ import (
 // replicas of the system shard can have known.
 const lostChanges = 100_000
 
-type seedRequest struct {
+type startRequest struct {
 	Shard  int
 	Intent owner.Intent // every survivor has accepted it
 }
 
-// serveSeed starts a group from this node's copy, or an empty group, and returns the layouts.
-func (s *Service) serveSeed(ctx context.Context, q seedRequest) ([]*wire.ReplicaSet, error) {
-	err := s.seed(ctx, q, func(seed backup.Seed) error {
+// serveStart starts a group from this node's copy, or an empty group, and returns the layouts.
+func (s *Service) serveStart(ctx context.Context, q startRequest) ([]*wire.ReplicaSet, error) {
+	err := s.startGroup(ctx, q, func(state backup.FirstState) error {
 		if q.Intent.Index == 0 {
-			return seed.Empty()
+			return state.Empty()
 		}
-		return s.writeFromCopy(ctx, q, seed)
+		return s.writeFromCopy(ctx, q, state)
 	})
 	return s.Cluster.Layouts(), err
 }
 
-// seed writes the state, then the log, and then the layout of a new group. A repeated call continues
+// startGroup writes the state, then the log, and then the layout of a new group. A repeated call continues
 // after the last complete step.
-func (s *Service) seed(ctx context.Context, q seedRequest, write func(backup.Seed) error) error {
+//
+// The state and the log share a write-ahead log, so a durable log implies a complete state. Neither has any
+// effect without the layout, because owner.MayRun keeps the replica from starting. The old copy stays.
+func (s *Service) startGroup(ctx context.Context, q startRequest, write func(backup.FirstState) error) error {
 	return s.exclusively(ctx, q.Shard, func() error {
 		epoch := q.Intent.Epoch
 		if s.local(q.Shard).Epoch() == epoch {
 			return nil
 		}
-		id := raft.Replica{Shard: uint64(q.Shard), ID: owner.Seed(epoch)}
+		id := raft.Replica{Shard: uint64(q.Shard), ID: owner.FirstReplica(epoch)}
 		found, err := s.Raft.Found()
 		if err != nil {
 			return err
 		}
 		if !slices.Contains(found, id) {
-			seed := backup.Seed{DB: s.Store.DB, Replica: id, Applied: raft.SeedIndex(epoch), Base: q.Intent.Base}
-			if err := s.Store.Guard.Do(func() error { return write(seed) }); err != nil {
+			state := backup.FirstState{DB: s.Store.DB, Replica: id, Applied: raft.ImportIndex(epoch), Base: q.Intent.Base, CheckRoom: s.checkRoom}
+			if err := s.Store.Guard.Do(func() error { return write(state) }); err != nil {
 				return fmt.Errorf("write the state of shard %d: %w", q.Shard, err)
 			}
-			if err := s.Raft.Seed(id.Shard, epoch); err != nil {
+			if err := s.Raft.Import(id.Shard, epoch); err != nil {
 				return err
 			}
 		}
@@ -62,8 +65,11 @@ func (s *Service) seed(ctx context.Context, q seedRequest, write func(backup.See
 	})
 }
 
-// commit adopts the layout of the new group. The reconciler then starts the seed.
-func (s *Service) commit(ctx context.Context, q seedRequest) error {
+// commit adopts the layout of the new group. The reconciler then starts the replica.
+//
+// Writing the state may have taken long, so commit checks the intent again, under the mutex of accept. A
+// later intent has either arrived and prevents this group, or will find the new epoch and be refused.
+func (s *Service) commit(ctx context.Context, q startRequest) error {
 	if err := s.deciding.Lock(ctx); err != nil {
 		return err
 	}
@@ -72,7 +78,7 @@ func (s *Service) commit(ctx context.Context, q seedRequest) error {
 	if !owner.MayStartGroup(stored.Intents[q.Shard], q.Intent, local.Epoch()) {
 		return fmt.Errorf("another recovery of shard %d is ahead", q.Shard)
 	}
-	id := owner.Seed(q.Intent.Epoch)
+	id := owner.FirstReplica(q.Intent.Epoch)
 	s.Cluster.Learn(local.Shard, &wire.ReplicaSet{
 		Replicas:        []*wire.Replica{{Id: id, Node: s.self()}},
 		Generation:      owner.EpochStart(q.Intent.Epoch),
@@ -84,7 +90,9 @@ func (s *Service) commit(ctx context.Context, q seedRequest) error {
 	return s.Runtime.Err()
 }
 
-func (s *Service) writeFromCopy(ctx context.Context, q seedRequest, seed backup.Seed) error {
+// writeFromCopy uses only the copy that the intent names, because the survivors have compared their own
+// copies with that position.
+func (s *Service) writeFromCopy(ctx context.Context, q startRequest, state backup.FirstState) error {
 	copies, err := s.copies()
 	if err != nil {
 		return err
@@ -105,7 +113,7 @@ func (s *Service) writeFromCopy(ctx context.Context, q seedRequest, seed backup.
 			return err
 		}
 	}
-	return seed.FromSnapshot(ctx, snapshot, records)
+	return state.FromSnapshot(ctx, snapshot, records)
 }
 
 // mayRun reports whether a local copy is a replica that can still take part in its group.
@@ -113,7 +121,9 @@ func (s *Service) mayRun(c Copy) bool {
 	return c.stored.Shard < backup.SpareShards && s.Reconciler.MayRun(s.local(int(c.stored.Shard)), c.stored.ID)
 }
 
-// replay returns the state of a local copy that will never run, with the tail of its log.
+// replay returns the state of a local copy that will never run, with the tail of its log. The lost
+// leader may have acknowledged those entries. If it has not, their callers got ErrUnknown, which allows
+// either outcome. A replica that may run again must never be replayed, because Raft could drop the tail.
 func (s *Service) replay(ctx context.Context, c Copy) (*fsm.Snapshot, error) {
 	if err := s.Raft.AwaitStopped(ctx, c.stored); err != nil {
 		return nil, err
@@ -122,7 +132,8 @@ func (s *Service) replay(ctx context.Context, c Copy) (*fsm.Snapshot, error) {
 }
 
 // layoutRecords returns the layouts of the user shards for a recovered system shard. The copy may be
-// behind the layouts that the shards follow, and the survivors may not know the very last layouts.
+// behind the layouts that the shards follow, and the survivors may not know the very last layouts. The
+// gap keeps the planner from reusing a replica ID, which would let an empty replica vote a second time.
 func (s *Service) layoutRecords(ctx context.Context, from *fsm.Snapshot, intent owner.Intent) (records []fsm.Record, err error) {
 	values, err := backup.Values(ctx, from)
 	if err != nil {
