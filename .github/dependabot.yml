@@ -10,6 +10,7 @@ updates:
       - /node/etcdapi
       - /node/etcdapi/conformance
       - /node/fence/sqltest
+      - /node/internal/client/forward/librarytest
     schedule:
       interval: weekly
     groups:

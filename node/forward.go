@@ -65,7 +65,7 @@ type ForwardOptions struct {
 // # Writing the handler
 //
 // Anything that must happen once, or that takes locks or permits, belongs in h or in the middleware
-// of [AfterForward].
+// of [AfterForward]. So does middleware that loads and saves a session.
 //
 // State that h keeps in memory is valid for one ownership only. Discard it when the token from
 // OwnershipOf changes, because other nodes may have changed the data in the meantime. The handler
@@ -93,7 +93,8 @@ type ForwardOptions struct {
 // is below ReadTimeout, the request gets the 503 response first.
 //
 // When the server shuts down, WebSockets get a close frame with status 1001, and the contexts of event
-// streams end. If the owner's machine is lost, forwarded requests end within 3 s after the shard has moved.
+// streams that answer a GET end. If the owner's machine is lost, forwarded requests end within 3 s after
+// the shard has moved.
 //
 // A restart fails no requests if the process calls [Node.HandOver], [http.Server.Shutdown] and
 // [Node.Shutdown], in that order. docs/operations.md lists the other conditions. A closed node still
@@ -122,8 +123,8 @@ func (n *Node) Forward(key func(*http.Request) string, opts *ForwardOptions, h h
 // until that listener is closed.
 func (n *Node) ForwardListener() net.Listener { return n.forwards.Port.Listener() }
 
-// ConfigureServer prepares srv for forwarded requests. Call it after setting srv.Handler, which it
-// wraps, and before srv serves:
+// ConfigureServer prepares srv for forwarded requests. Call it after setting srv.Handler and
+// srv.ConnContext, which it wraps, and before srv serves:
 //
 //	n.ConfigureServer(srv)
 //	go srv.Serve(n.ForwardListener())
@@ -131,10 +132,11 @@ func (n *Node) ForwardListener() net.Listener { return n.forwards.Port.Listener(
 // Each peer then sends its requests over one shared connection, which is several times faster, unless
 // this node has the tag of [ForwardOptions]. If this node crashes or freezes, the requests of the next
 // 250 ms may get 502. The middleware of srv sees the client's connection of a forwarded request. When srv
-// shuts down, the WebSockets and event streams of all its routes end cleanly.
+// shuts down, WebSockets and the event streams that answer a GET end cleanly on all its routes.
 //
 // The timeouts and limits of the server that the client has reached apply to such requests. ConnState and
-// ConnContext see one connection for each peer. If srv.Protocols is set, it must include HTTP/1.
+// ConnContext see one connection for each peer. If srv.Protocols is set, it must include HTTP/1 or
+// unencrypted HTTP/2.
 func (n *Node) ConfigureServer(srv *http.Server) { n.forwards.ConfigureServer(srv) }
 
 // AfterForward returns middleware that runs the given middleware once, on the node that answers. Apply

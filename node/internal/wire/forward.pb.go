@@ -997,6 +997,7 @@ type ForwardRequest struct {
 	MoreBody        bool                   `protobuf:"varint,6,opt,name=more_body,json=moreBody,proto3" json:"more_body,omitempty"` // the rest of the body follows on request
 	CanHijack       bool                   `protobuf:"varint,7,opt,name=can_hijack,json=canHijack,proto3" json:"can_hijack,omitempty"`
 	ReportAdmission bool                   `protobuf:"varint,8,opt,name=report_admission,json=reportAdmission,proto3" json:"report_admission,omitempty"` // other requests wait to learn whether this one is admitted
+	Timeout         int64                  `protobuf:"varint,9,opt,name=timeout,proto3" json:"timeout,omitempty"`                                        // nanoseconds until the deadline of the request's context, or 0
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1087,6 +1088,13 @@ func (x *ForwardRequest) GetReportAdmission() bool {
 	return false
 }
 
+func (x *ForwardRequest) GetTimeout() int64 {
+	if x != nil {
+		return x.Timeout
+	}
+	return 0
+}
+
 // ForwardEnd ends what the client sends.
 type ForwardEnd struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1159,17 +1167,18 @@ func (x *ForwardEnd) GetTrailer() []*ForwardField {
 // ForwardResponse tells the forwarding node what the handler has done. The node writes the header if
 // there is a status, then the accompanying data, and then takes the action.
 type ForwardResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Action        ForwardResponse_Action `protobuf:"varint,1,opt,name=action,proto3,enum=oarlock.wire.v1.ForwardResponse_Action" json:"action,omitempty"`
-	Status        int32                  `protobuf:"varint,2,opt,name=status,proto3" json:"status,omitempty"`
-	Header        []*ForwardField        `protobuf:"bytes,3,rep,name=header,proto3" json:"header,omitempty"`
-	LacksPreset   bool                   `protobuf:"varint,4,opt,name=lacks_preset,json=lacksPreset,proto3" json:"lacks_preset,omitempty"` // the header was written without ForwardOrigin.response_header
-	Trailer       []*ForwardField        `protobuf:"bytes,5,rep,name=trailer,proto3" json:"trailer,omitempty"`
-	Timeout       int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"` // with SET_WRITE_DEADLINE: nanoseconds from now, or 0 for no deadline
-	Hint          string                 `protobuf:"bytes,7,opt,name=hint,proto3" json:"hint,omitempty"`        // with REFUSE: the node that may hold the key
-	Waited        int64                  `protobuf:"varint,8,opt,name=waited,proto3" json:"waited,omitempty"`   // with REFUSE: nanoseconds for which the request waited before its key moved
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Action         ForwardResponse_Action `protobuf:"varint,1,opt,name=action,proto3,enum=oarlock.wire.v1.ForwardResponse_Action" json:"action,omitempty"`
+	Status         int32                  `protobuf:"varint,2,opt,name=status,proto3" json:"status,omitempty"`
+	Header         []*ForwardField        `protobuf:"bytes,3,rep,name=header,proto3" json:"header,omitempty"`
+	LacksPreset    bool                   `protobuf:"varint,4,opt,name=lacks_preset,json=lacksPreset,proto3" json:"lacks_preset,omitempty"` // the request has not reached Forward, which adds ForwardOrigin.response_header
+	Trailer        []*ForwardField        `protobuf:"bytes,5,rep,name=trailer,proto3" json:"trailer,omitempty"`
+	Timeout        int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"`                                     // with SET_WRITE_DEADLINE: nanoseconds from now, or 0 for no deadline
+	Hint           string                 `protobuf:"bytes,7,opt,name=hint,proto3" json:"hint,omitempty"`                                            // with REFUSE: the node that may hold the key
+	Waited         int64                  `protobuf:"varint,8,opt,name=waited,proto3" json:"waited,omitempty"`                                       // with REFUSE: nanoseconds for which the request waited before its key moved
+	ImplicitStatus bool                   `protobuf:"varint,9,opt,name=implicit_status,json=implicitStatus,proto3" json:"implicit_status,omitempty"` // the handler has returned without writing, so middleware may still respond
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ForwardResponse) Reset() {
@@ -1258,6 +1267,13 @@ func (x *ForwardResponse) GetWaited() int64 {
 	return 0
 }
 
+func (x *ForwardResponse) GetImplicitStatus() bool {
+	if x != nil {
+		return x.ImplicitStatus
+	}
+	return false
+}
+
 var File_node_internal_wire_forward_proto protoreflect.FileDescriptor
 
 const file_node_internal_wire_forward_proto_rawDesc = "" +
@@ -1328,7 +1344,7 @@ const file_node_internal_wire_forward_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\fR\aattempt\x12\x14\n" +
 	"\x05write\x18\x03 \x01(\bR\x05write\x12\x18\n" +
 	"\atimeout\x18\x04 \x01(\x03R\atimeout\"\x16\n" +
-	"\x14ForwardDeadlineReply\"\xa8\x02\n" +
+	"\x14ForwardDeadlineReply\"\xc2\x02\n" +
 	"\x0eForwardRequest\x12\x16\n" +
 	"\x06method\x18\x01 \x01(\fR\x06method\x12\x10\n" +
 	"\x03uri\x18\x02 \x01(\fR\x03uri\x126\n" +
@@ -1338,7 +1354,8 @@ const file_node_internal_wire_forward_proto_rawDesc = "" +
 	"\tmore_body\x18\x06 \x01(\bR\bmoreBody\x12\x1d\n" +
 	"\n" +
 	"can_hijack\x18\a \x01(\bR\tcanHijack\x12)\n" +
-	"\x10report_admission\x18\b \x01(\bR\x0freportAdmission\"\x8b\x02\n" +
+	"\x10report_admission\x18\b \x01(\bR\x0freportAdmission\x12\x18\n" +
+	"\atimeout\x18\t \x01(\x03R\atimeout\"\x8b\x02\n" +
 	"\n" +
 	"ForwardEnd\x127\n" +
 	"\x05cause\x18\x01 \x01(\x0e2!.oarlock.wire.v1.ForwardEnd.CauseR\x05cause\x12\x14\n" +
@@ -1352,7 +1369,7 @@ const file_node_internal_wire_forward_proto_rawDesc = "" +
 	"\tTRUNCATED\x10\x02\x12\r\n" +
 	"\tTIMED_OUT\x10\x03\x12\r\n" +
 	"\tTOO_LARGE\x10\x04\x12\x0f\n" +
-	"\vCONN_CLOSED\x10\x05\"\xcb\x03\n" +
+	"\vCONN_CLOSED\x10\x05\"\xf4\x03\n" +
 	"\x0fForwardResponse\x12?\n" +
 	"\x06action\x18\x01 \x01(\x0e2'.oarlock.wire.v1.ForwardResponse.ActionR\x06action\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\x05R\x06status\x125\n" +
@@ -1361,7 +1378,8 @@ const file_node_internal_wire_forward_proto_rawDesc = "" +
 	"\atrailer\x18\x05 \x03(\v2\x1d.oarlock.wire.v1.ForwardFieldR\atrailer\x12\x18\n" +
 	"\atimeout\x18\x06 \x01(\x03R\atimeout\x12\x12\n" +
 	"\x04hint\x18\a \x01(\tR\x04hint\x12\x16\n" +
-	"\x06waited\x18\b \x01(\x03R\x06waited\"\x85\x01\n" +
+	"\x06waited\x18\b \x01(\x03R\x06waited\x12'\n" +
+	"\x0fimplicit_status\x18\t \x01(\bR\x0eimplicitStatus\"\x85\x01\n" +
 	"\x06Action\x12\b\n" +
 	"\x04NONE\x10\x00\x12\n" +
 	"\n" +

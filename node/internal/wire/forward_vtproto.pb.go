@@ -841,6 +841,11 @@ func (m *ForwardRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Timeout != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Timeout))
+		i--
+		dAtA[i] = 0x48
+	}
 	if m.ReportAdmission {
 		i--
 		if m.ReportAdmission {
@@ -1008,6 +1013,16 @@ func (m *ForwardResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.ImplicitStatus {
+		i--
+		if m.ImplicitStatus {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x48
 	}
 	if m.Waited != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Waited))
@@ -1420,6 +1435,9 @@ func (m *ForwardRequest) SizeVT() (n int) {
 	if m.ReportAdmission {
 		n += 2
 	}
+	if m.Timeout != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Timeout))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -1486,6 +1504,9 @@ func (m *ForwardResponse) SizeVT() (n int) {
 	}
 	if m.Waited != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Waited))
+	}
+	if m.ImplicitStatus {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3728,6 +3749,25 @@ func (m *ForwardRequest) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.ReportAdmission = bool(v != 0)
+		case 9:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Timeout", wireType)
+			}
+			m.Timeout = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Timeout |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -4132,6 +4172,26 @@ func (m *ForwardResponse) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 9:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ImplicitStatus", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.ImplicitStatus = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

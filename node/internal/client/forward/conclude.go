@@ -9,6 +9,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/client/forward/hop"
+	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
 	"github.com/oarlock/oarlock/node/internal/client/forward/legacy"
 )
 
@@ -20,20 +21,28 @@ func (s *search) conclude(result hop.Result, began time.Time) {
 		s.observe(result.Outcome, began)
 	}
 	s.upload.CloseConnIfUnread(s.w, s.r)
-	s.upload.Abandon(s.w, s.rt.AttemptTimeout())
+	s.upload.Abandon(s.r.Context(), s.w, s.rt.AttemptTimeout())
+	if result.Abort {
+		s.abort()
+	}
 	switch {
-	case result.Abort && s.r.Context().Value(http.ServerContextKey) != nil:
-		// The deadline keeps the response incomplete even if middleware recovers from the panic.
-		_ = http.NewResponseController(s.w).SetWriteDeadline(time.Now().Add(-time.Second))
-		panic(http.ErrAbortHandler)
 	case result.Outcome == hop.Unavailable:
 		hop.RespondUnavailable(s.w)
 	case result.Outcome == hop.Invalid:
 		hop.RespondInvalid(s.w, result.Err)
 	case isTooLarge(result.Err):
 		http.Error(s.w, "the request's body is too large; the request may have run", http.StatusRequestEntityTooLarge)
-	case result.Outcome == hop.Unknown, result.Abort: // Without a server, nothing would recover from a panic.
+	case result.Outcome == hop.Unknown, result.Abort:
 		http.Error(s.w, "the owner gave no answer; the request may have run", http.StatusBadGateway)
+	}
+}
+
+// abort leaves the response incomplete. It returns only if there is no server to recover from its panic.
+func (s *search) abort() {
+	ctx := s.r.Context()
+	broken := inflight.Break(ctx, s.w)
+	if broken || ctx.Value(http.ServerContextKey) != nil {
+		panic(http.ErrAbortHandler)
 	}
 }
 

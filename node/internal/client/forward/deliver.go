@@ -126,6 +126,8 @@ func (s *search) try(node string) hop.Result {
 		Repeated: s.tries > 0, Accepted: s.place.Accepted, Reserves404: s.cfg.Await != nil,
 	}
 	defer a.Request.Finish()
+	// If middleware replaces the context, a 0.6.0 node reports even the handler's 404 as a missing route.
+	a.Reserves404 = a.Reserves404 && !contextWasReplaced(s.r.Context())
 	s.watcher.add(a)
 	defer s.watcher.remove(a)
 	result := s.send(a)
@@ -182,19 +184,43 @@ func (s *search) record(node string, result hop.Result) {
 
 // next returns the node for the next attempt. Before a new round, it waits for the request's turn.
 func (s *search) next(hint string, moved <-chan struct{}) (string, error) {
-	ctx, cancel := context.WithDeadline(s.r.Context(), s.deadline)
-	defer cancel()
 	candidates := s.route.Candidates(s.route.Key)
 	node := cmp.Or(hint, candidates[s.tries%len(candidates)])
 	if s.visit(node).round < s.round {
-		return node, context.Cause(ctx)
+		return node, s.whyOver()
 	}
 	s.round++
 	s.pause = syncx.Backoff(s.pause, base.FirstPause, base.MaxPause)
-	err := s.place.Wait(ctx, s.pause, moved)
+	err := s.wait(moved)
 	// If the route has changed during the wait, it is more recent than the hint.
 	if likely := s.route.Likely(s.route.Key); likely != candidates[0] {
 		node = likely
 	}
 	return node, err
+}
+
+// whyOver returns nil if the round may go on. A holder also runs a request whose client has closed.
+func (s *search) whyOver() error {
+	if cause := context.Cause(s.r.Context()); cause != nil && !inflight.InputEnded(s.r) {
+		return cause
+	}
+	if time.Until(s.deadline) <= 0 {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
+// wait waits for the request's turn. It ignores a close that the server has noticed only because an
+// attempt has read the body ahead.
+func (s *search) wait(moved <-chan struct{}) error {
+	within := func(parent context.Context) error {
+		ctx, cancel := context.WithDeadline(parent, s.deadline)
+		defer cancel()
+		return s.place.Wait(ctx, s.pause, moved)
+	}
+	err := within(s.r.Context())
+	if errors.Is(err, context.Canceled) && s.upload.Complete() && inflight.InputEnded(s.r) {
+		return within(context.WithoutCancel(s.r.Context()))
+	}
+	return err
 }

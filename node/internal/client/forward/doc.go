@@ -7,6 +7,9 @@
 // has certainly not run, so the user's handler runs at most once. It runs under an admission, so a
 // handover waits for it. While an attempt lasts, the watcher checks that the other node is still there.
 //
+// A configured server records each request as a reception. With that record, a Handler recognizes a
+// peer's request behind any middleware, and tells a subrequest from a request with a rewritten path.
+//
 // The packages below this one do the rest:
 //
 //	shared    sends an attempt over the peer's shared connection

@@ -79,16 +79,47 @@ func (f *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	f.warnOfEarlyMiddleware(r)
-	if a := shared.Take(w, r); a != nil {
+	c, r := f.receptions.find(w, r)
+	switch {
+	case shared.Refused(r.Context()): // Middleware tries again, while the forwarding node tries elsewhere.
+		hop.RespondUnavailable(w)
+	case c == nil:
+		f.server.NoteStray()
+		if isRecordedSubrequest(w, r) {
+			f.start(w, asSubrequest(r, r.ContentLength), began)
+		} else {
+			f.dispatch(w, r, began)
+		}
+	case !c.isSubrequest(w, r):
+		if c.passedPath.CompareAndSwap(nil, new(r.URL.Path)) {
+			defer c.served.Store(true)
+			r = legacy.RestoreMarks(r)
+		}
+		f.dispatch(w, r, began)
+	case !c.repeatsSubrequests(r):
+		if shared.Untaken(r.Context()) {
+			f.server.NoteStray()
+		}
+		f.start(w, asSubrequest(r, c.contentLength), began)
+	}
+}
+
+// dispatch serves a request that a client or a peer has sent.
+func (f *Handler) dispatch(w http.ResponseWriter, r *http.Request, began time.Time) {
+	switch a := shared.Take(w, r); {
+	case a != nil:
 		f.acceptShared(w, r, a)
-		return
-	}
-	if legacy.ClusterOf(r) != "" {
+	case legacy.ClusterOf(r) != "":
 		f.acceptLegacy(w, r)
-		return
+	default:
+		f.start(w, r, began)
 	}
+}
+
+// start serves a request that no other node has forwarded.
+func (f *Handler) start(w http.ResponseWriter, r *http.Request, began time.Time) {
 	if route := f.route(w, r, ""); route != nil {
-		f.deliver(w, legacy.WithoutInternalHeaders(r), route, began)
+		f.deliver(w, withServerLength(legacy.WithoutInternalHeaders(r)), route, began)
 	}
 }
 

@@ -35,6 +35,8 @@ type Service struct {
 	joining   base.Quota // requests that wait for the node to join a cluster
 	retries   retry.Queue[destination]
 	observers sync.Map // has each *Observer as a key
+
+	receptions receptions
 }
 
 // An Observer is told of each request that has ended without running on this node, which received it
@@ -51,13 +53,14 @@ func NewService(rt *base.Runtime, peers *peer.Client, t transport.Transport, fin
 		watcher:  watcher{rt: rt, peers: peers, findOwner: findOwner, attempts: map[string]map[*hop.Attempt]time.Time{}},
 		retries:  retry.Queue[destination]{MaxEach: hop.MaxWaiting, MaxTotal: maxWaiting},
 	}
+	s.receptions.byHeader = map[headerID]*reception{}
 	s.Port = port.New(rt, t, s.server.Serve)
 	s.Legacy = legacy.NewService(rt, peers, s.Port)
 	s.client = shared.NewClient(rt, s.Port)
 	return s
 }
 
-// ConfigureServer wraps the handler of a server that does not serve yet.
+// ConfigureServer wraps the Handler and the ConnContext of a server that does not serve yet.
 func (s *Service) ConfigureServer(server *http.Server) {
 	next := server.Handler
 	if next == nil {
@@ -73,13 +76,12 @@ func (s *Service) ConfigureServer(server *http.Server) {
 		}
 		ctx, span := s.traceArrival(r)
 		defer span.End(new(error))
-		q := s.Requests.Begin(ctx, w, r)
-		defer q.Finish()
-		next.ServeHTTP(q.Writer, q.HTTP)
+		s.receive(ctx, w, r, next)
 	})
-	if server.Protocols != nil && !server.Protocols.HTTP1() {
-		s.rt.DirectLog.Warn("other nodes cannot forward requests to Node.ForwardListener: add HTTP1 to the server's Protocols")
+	if p := server.Protocols; p != nil && !p.HTTP1() && !p.UnencryptedHTTP2() {
+		s.rt.DirectLog.Warn("other nodes cannot forward requests to Node.ForwardListener: add HTTP1 or UnencryptedHTTP2 to the server's Protocols")
 	}
+	inflight.RecordContexts(server)
 	s.server.Enable()
 }
 

@@ -1,3 +1,5 @@
+//go:build integration
+
 package ownership_test
 
 import (
@@ -25,6 +27,9 @@ import (
 // serverTimeout is the read and write timeout of the servers in the table.
 const serverTimeout = 3 * time.Second
 
+// plain is the host of a server without a node.
+const plain = 9
+
 // A behaviour is something that net/http does.
 type behaviour struct {
 	serve http.HandlerFunc
@@ -33,6 +38,10 @@ type behaviour struct {
 	// wantViaTag is how the result begins if it differs with a connection for each request.
 	wantViaTag string
 	onlyHTTP1  bool
+	// notViaTag marks what a connection for each request cannot do. docs/forwarding.md lists these cases.
+	notViaTag bool
+	// around, if set, is middleware around the handler of each server.
+	around func(w http.ResponseWriter, r *http.Request, next http.Handler)
 }
 
 // A client gets the same from a plain server, from the holder and through a relay, with each protocol.
@@ -41,15 +50,32 @@ func TestNode_Forward_BehavesLikeNetHTTP(t *testing.T) {
 		table := responseBehaviours()
 		maps.Copy(table, requestBehaviours())
 		maps.Copy(table, connectionBehaviours())
+		maps.Copy(table, middlewareBehaviours())
+		maps.Copy(table, subrequestBehaviours())
+		maps.Copy(table, contextBehaviours())
+		maps.Copy(table, closingBehaviours())
+		maps.Copy(table, stallBehaviours())
+		around := func(next http.Handler) http.Handler {
+			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if b := table[strings.Split(r.URL.Path, "/")[1]]; b.around != nil {
+					b.around(w, r, next)
+				} else {
+					next.ServeHTTP(w, r)
+				}
+			})
+		}
 		handler := func(w http.ResponseWriter, r *http.Request) { table[strings.Split(r.URL.Path, "/")[1]].serve(w, r) }
-		const plain = 9
+		s.adjust = func(server *http.Server) { server.ConnContext = rememberConn }
 		s.timeout = serverTimeout
-		s.serve(plain, nil, noteConnection(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s.serve(plain, nil, noteConnection(around(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			handler(w, r)
 			inflight.RemoveUploads(r) // The HTTP/2 server of Go 1.27 leaves the files.
-		})))
-		s.forward(c, handler, noteConnection)
+		}))))
+		s.forward(c, handler, around, noteConnection)
 		for name, b := range table {
+			if b.notViaTag && strings.HasSuffix(t.Name(), viaTag) {
+				continue
+			}
 			if b.ask == nil {
 				b.ask = func(v visitor) string { return v.get() }
 			}

@@ -42,6 +42,8 @@ type site struct {
 	servers map[int]*http.Server
 	// timeout is the read and write timeout of the servers that start from now on.
 	timeout time.Duration
+	// adjust, if set, changes those servers.
+	adjust func(*http.Server)
 }
 
 const clientHost = "192.0.2.7"
@@ -130,6 +132,9 @@ func (s *site) serve(i int, n *node.Node, h http.Handler) {
 	srv.Protocols.SetHTTP1(true)
 	srv.Protocols.SetHTTP2(true)
 	srv.Protocols.SetUnencryptedHTTP2(true)
+	if s.adjust != nil {
+		s.adjust(srv)
+	}
 	listeners := []net.Listener{s.listen(siteHost(i) + ":80"), tls.NewListener(s.listen(siteHost(i)+":443"), s.tls)}
 	if n != nil {
 		n.ConfigureServer(srv)

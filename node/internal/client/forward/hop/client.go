@@ -2,10 +2,13 @@ package hop
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
 )
 
 // SilenceDelay is how long a request waits for the first byte of its body before the handler runs
@@ -28,7 +31,8 @@ func RespondInvalid(w http.ResponseWriter, cause error) {
 
 // LimitDrain limits to d how long the server waits for the rest of a body that is no longer needed.
 // It interrupts a read of the body, during which reading must be held.
-func LimitDrain(w http.ResponseWriter, reading *sync.Mutex, d time.Duration) {
+func LimitDrain(ctx context.Context, w http.ResponseWriter, reading *sync.Mutex, d time.Duration) {
+	inflight.CloseGently(ctx, w)
 	c := http.NewResponseController(w)
 	if !reading.TryLock() {
 		if c.SetReadDeadline(time.Now().Add(-time.Second)) != nil {

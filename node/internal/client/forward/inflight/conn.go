@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+	"weak"
 
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
@@ -16,6 +17,9 @@ type conn struct {
 	request *Request
 	leaving atomic.Bool // a close frame is due at the next boundary
 	closed  atomic.Bool
+
+	handle    weak.Pointer[handle]
+	unwrapped atomic.Bool // the handler can use the connection without the handle
 
 	writing  syncx.Mutex   // held during the writes to a WebSocket; guards the fields below
 	frames   *frameScanner // nil unless the client has asked for a WebSocket; never replaced
@@ -57,14 +61,6 @@ func (c *conn) Close() error {
 
 // CloseWrite lets one side of an upgraded connection finish before the other.
 func (c *conn) CloseWrite() error { return CloseWrite(c.Conn) }
-
-// NetConn returns the server's connection.
-func (c *conn) NetConn() net.Conn {
-	if inner, ok := c.Conn.(*conn); ok {
-		return inner.NetConn()
-	}
-	return c.Conn
-}
 
 // CloseWrite closes the writing side of c, if c supports that.
 func CloseWrite(c net.Conn) error {

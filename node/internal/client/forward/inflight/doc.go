@@ -6,9 +6,9 @@
 //
 //   - An abort, when the request's key is lost or its task stops. The context is canceled at once, and
 //     the connection ends after Grace. Only a response that has not begun by then can still be sent.
-//   - A stop of the server, of which the node's Tracker learns. An event stream is then aborted, and
-//     normally ends cleanly because its handler returns. A WebSocket gets a close frame. Other responses
-//     are left to http.Server.Shutdown.
+//   - A stop of the server, of which the node's Tracker learns. An event stream that answers a GET is then
+//     aborted, and normally ends cleanly because its handler returns. A WebSocket gets a close frame.
+//     Other responses are left to http.Server.Shutdown.
 //
 // Requests nest. A server may begin one around its middleware, and Forward another inside it.
 package inflight

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -35,13 +36,17 @@ type Request struct {
 	writer  writer
 	relayed bool
 
+	bodyUnread atomic.Bool // see CloseGently
+	hasRelay   atomic.Bool // this request is the outermost, and encloses a relayed request
+
 	mu       sync.Mutex // guards the fields below
 	phase    phase
 	conn     *conn // the hijacked connection while it is open
 	response responseKind
 	aborted  bool              // the end of the connection is scheduled
 	watched  []context.Context // the arguments of AbortWith
-	cleanups []func() bool     // run when the request ends
+	onAbort  []func()
+	cleanups []func() bool // run when the request ends
 }
 
 type phase int
@@ -114,6 +119,9 @@ func RemoveUploads(r *http.Request) {
 	}
 }
 
+// Context returns the request's context, even if a handler has overwritten HTTP.
+func (q *Request) Context() context.Context { return &q.ctx }
+
 // AbortWith aborts the request when lifetime ends. A nil cause stands for the cause of lifetime.
 func (q *Request) AbortWith(lifetime context.Context, cause error) {
 	if lifetime.Done() == nil {
@@ -135,11 +143,32 @@ func (q *Request) Abort(cause error) {
 	q.mu.Lock()
 	first := !q.aborted
 	q.aborted = true
+	listeners := q.onAbort
+	q.onAbort = nil
 	q.mu.Unlock()
 	q.cancel(cause)
+	for _, f := range listeners {
+		f()
+	}
 	if first {
 		q.after(answerTime, q.closeWebSocket)
 		q.after(Grace, q.interrupt)
+	}
+}
+
+// OnAbort calls f for each abort of this request or an enclosing one, past or future. The context does
+// not show an abort if it has ended earlier. f must not block.
+func (q *Request) OnAbort(f func()) {
+	q.mu.Lock()
+	aborted := q.aborted
+	if !aborted {
+		q.onAbort = append(q.onAbort, f)
+	}
+	q.mu.Unlock()
+	if aborted {
+		f()
+	} else if q.parent != nil {
+		q.parent.OnAbort(f)
 	}
 }
 
@@ -150,6 +179,11 @@ func (q *Request) Finish() {
 	}
 	q.cancel(nil)
 	RemoveUploads(q.HTTP)
+	if c := q.hijacked(); c != nil {
+		c.closeWhenDropped(firstDropCheck)
+	} else if q.bodyUnread.Load() {
+		delayClose(q.writer.ResponseWriter)
+	}
 	q.mu.Lock()
 	q.phase = detached
 	q.mu.Unlock()
@@ -193,6 +227,16 @@ func (q *Request) Aborted() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.aborted || slices.ContainsFunc(q.watched, func(c context.Context) bool { return c.Err() != nil })
+}
+
+// IsInnermost reports whether ctx belongs to this request, and not to a request within it.
+func (q *Request) IsInnermost(ctx context.Context) bool { return from(ctx) == q }
+
+// Responded reports whether the final header was written.
+func (q *Request) Responded() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.response != notBegun
 }
 
 // Hijacked reports whether the request has an open hijacked connection.

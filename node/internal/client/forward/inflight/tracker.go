@@ -51,6 +51,9 @@ func (t *Tracker) Begin(ctx context.Context, w http.ResponseWriter, r *http.Requ
 func (t *Tracker) BeginRelay(w http.ResponseWriter, r *http.Request) *Request {
 	q := t.Begin(r.Context(), w, r)
 	q.relayed = true
+	if outer := outermost(r.Context()); outer != nil {
+		outer.hasRelay.Store(true)
+	}
 	return q
 }
 

@@ -1,10 +1,8 @@
 package inflight
 
 import (
-	"bufio"
 	"context"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"strings"
@@ -41,6 +39,9 @@ func CanHijack(w http.ResponseWriter) bool {
 }
 
 func (w *writer) WriteHeader(status int) {
+	if w.status != 0 && w.request.hasRelay.Load() {
+		return // Middleware repeats what it has done on the holder, and the server would log a warning.
+	}
 	w.begin(status)
 	w.ResponseWriter.WriteHeader(status)
 }
@@ -120,36 +121,13 @@ func (w *writer) begin(status int) {
 	switch {
 	case strings.EqualFold(strings.TrimSpace(mediaType), "text/event-stream"):
 		w.request.beginResponse(selfEnding)
-		w.request.trackEvents()
+		// A client resumes only the stream of a GET. Any other stream is the answer to one call.
+		if w.request.HTTP.Method == http.MethodGet {
+			w.request.trackEvents()
+		}
 	case status == http.StatusSwitchingProtocols, h["Content-Length"] != nil, h["Trailer"] != nil, w.request.Aborted():
 		w.request.beginResponse(selfEnding)
 	default:
 		w.request.beginResponse(openEnded)
 	}
-}
-
-// A hijacker is the writer of a connection that can be hijacked.
-type hijacker struct{ *writer }
-
-func (w hijacker) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	raw, buffered, err := http.NewResponseController(w.ResponseWriter).Hijack()
-	if err != nil {
-		return nil, nil, err
-	}
-	q := w.request
-	c := &conn{Conn: raw, request: q}
-	if strings.EqualFold(q.HTTP.Header.Get("Upgrade"), "websocket") {
-		c.frames = newFrameScanner(w.status)
-		c.writing.Init()
-	}
-	buffered.Writer.Reset(c)
-	q.trackConn(c)
-	q.mu.Lock()
-	q.conn = c
-	late := q.phase != handling
-	q.mu.Unlock()
-	if late { // Hijacking has cleared the deadlines of an interruption.
-		_ = c.closeNow()
-	}
-	return c, buffered, nil
 }

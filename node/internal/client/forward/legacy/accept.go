@@ -14,9 +14,9 @@ import (
 
 var errUnsigned = errors.New("the request is unsigned, and this node has no HTTP tag")
 
-// An Arrival is a request that another node has forwarded. That node may send the request to a third
+// An Offer is a request that another node wants to run here. That node may send the request to a third
 // node until it is asked for the body.
-type Arrival struct {
+type Offer struct {
 	// Request is the request as it reached the forwarding node.
 	Request *http.Request
 	// Route is the hop.Route.Name of its key on that node, or "".
@@ -28,8 +28,8 @@ type Arrival struct {
 
 // Accept checks a request that names a cluster. If the request is not valid here, Accept responds and
 // returns nil.
-func (f *Endpoint) Accept(w http.ResponseWriter, sent *http.Request, cluster string) *Arrival {
-	a := &Arrival{Route: sent.Header.Get(shardHeader), endpoint: f}
+func (f *Endpoint) Accept(w http.ResponseWriter, sent *http.Request, cluster string) *Offer {
+	a := &Offer{Route: sent.Header.Get(shardHeader), endpoint: f}
 	var err error
 	switch {
 	case ClusterOf(sent) != cluster: // A node of another cluster used to have this address.
@@ -52,7 +52,7 @@ func (f *Endpoint) Accept(w http.ResponseWriter, sent *http.Request, cluster str
 
 // Run calls serve if this node holds the key, once the request can no longer be withdrawn. Otherwise it
 // refuses the request. serve must leave the admission.
-func (a *Arrival) Run(w http.ResponseWriter, route *hop.Route, serve func(http.ResponseWriter, router.Admission)) {
+func (a *Offer) Run(w http.ResponseWriter, route *hop.Route, serve func(http.ResponseWriter, router.Admission)) {
 	f, r, origin := a.endpoint, a.Request, a.origin
 	o, _ := route.Enter(route.Key)
 	if o == nil {

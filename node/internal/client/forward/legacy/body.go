@@ -85,8 +85,8 @@ func (b *heldBody) withhold() bool {
 
 // limitDrain limits to d how long the server waits for the rest of a body that is no longer needed.
 // It interrupts the transport's read, so it must be called only after the response.
-func (b *heldBody) limitDrain(w http.ResponseWriter, d time.Duration) {
+func (b *heldBody) limitDrain(ctx context.Context, w http.ResponseWriter, d time.Duration) {
 	if !b.ended.Load() {
-		hop.LimitDrain(w, &b.reading, d)
+		hop.LimitDrain(ctx, w, &b.reading, d)
 	}
 }

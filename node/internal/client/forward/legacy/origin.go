@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"net/http"
 	"slices"
 
@@ -61,8 +62,8 @@ func ClusterOf(r *http.Request) string { return r.Header.Get(forwardedHeader) }
 
 // verified is the origin of a request whose signature RestoreConnection has used up.
 type verified struct {
-	signature string
-	origin    *wire.ForwardOrigin
+	marks  http.Header // the headers that make it a forwarded request
+	origin *wire.ForwardOrigin
 }
 
 type verifiedKey struct{}
@@ -78,10 +79,23 @@ func (s *Service) RestoreConnection(w http.ResponseWriter, sent *http.Request) *
 		s.reject(w, sent, err)
 		return nil
 	}
+	marks := http.Header{}
 	for _, name := range []string{forwardedHeader, shardHeader, originHeader, "Accept-Encoding"} {
-		r.Header[name] = sent.Header[name]
+		marks[name] = sent.Header[name]
 	}
-	return r.WithContext(context.WithValue(r.Context(), verifiedKey{}, verified{sent.Header.Get(originHeader), origin}))
+	maps.Copy(r.Header, marks)
+	return r.WithContext(context.WithValue(r.Context(), verifiedKey{}, verified{marks, origin}))
+}
+
+// RestoreMarks returns r with the headers of this protocol, if middleware has removed them.
+func RestoreMarks(r *http.Request) *http.Request {
+	v, ok := r.Context().Value(verifiedKey{}).(verified)
+	if !ok || ClusterOf(r) != "" {
+		return r
+	}
+	r = r.Clone(r.Context())
+	maps.Copy(r.Header, v.marks)
+	return r
 }
 
 // authenticate returns a signed request as the handler should see it.
@@ -96,7 +110,7 @@ func (s *Service) authenticate(sent *http.Request) (*http.Request, *wire.Forward
 
 func (s *Service) originOf(sent *http.Request) (*wire.ForwardOrigin, error) {
 	signature := sent.Header.Get(originHeader)
-	if v, ok := sent.Context().Value(verifiedKey{}).(verified); ok && v.signature == signature {
+	if v, ok := sent.Context().Value(verifiedKey{}).(verified); ok && v.marks.Get(originHeader) == signature {
 		return v.origin, nil
 	}
 	line := requestLine{sent.Method, cmp.Or(sent.RequestURI, sent.URL.RequestURI()), sent.Header.Get(shardHeader)}

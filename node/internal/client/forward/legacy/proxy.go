@@ -167,7 +167,7 @@ func (a *attempt) send(ctx context.Context) {
 			a.body.onGiven()
 		}
 		if a.result.Outcome != hop.NotRun {
-			a.body.limitDrain(a.out.ResponseWriter, a.rt.AttemptTimeout())
+			a.body.limitDrain(a.in.Context(), a.out.ResponseWriter, a.rt.AttemptTimeout())
 		}
 	}()
 	defer a.recoverAbort()

@@ -45,7 +45,7 @@ func mac(key []byte, line requestLine, payload []byte) []byte {
 // process, so wall clocks do not matter.
 type verifier struct {
 	key []byte
-	// tolerance is how far the time of signing may be from the time of arrival.
+	// tolerance is how far the time of signing may be from the time of the check.
 	tolerance time.Duration
 
 	mu sync.Mutex // guards the fields below

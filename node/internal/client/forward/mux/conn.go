@@ -33,7 +33,7 @@ var (
 type Conn struct {
 	conn    net.Conn
 	accept  func(*Stream) // nil on the dialing side
-	buffers sync.Pool
+	buffers bufferPool
 	closed  syncx.Signal
 
 	mu       sync.Mutex // guards the fields below, and those of the streams
@@ -52,7 +52,6 @@ type Conn struct {
 // new stream, and accept must not block. The caller must call Run.
 func New(conn net.Conn, accept func(*Stream)) *Conn {
 	c := &Conn{conn: conn, accept: accept, streams: map[uint64]*Stream{}}
-	c.buffers.New = func() any { return new(buffer) }
 	c.queued.L = &c.mu
 	c.contact.heardAt = time.Now()
 	return c
@@ -132,7 +131,7 @@ func (c *Conn) failLocked(err error) {
 	c.draining = true
 	for _, s := range c.streams {
 		s.endLocked(c.err)
-		s.cancelLocked()
+		s.notifyLocked(Broken)
 	}
 	c.queued.Signal()
 	c.closed.Fire()
@@ -235,9 +234,9 @@ func (c *Conn) handle(f frame) (opened *Stream, err error) {
 		return nil, s.receiveLocked(f)
 	case f.kind == kindReset:
 		s.endLocked(ErrReset)
-		s.cancelLocked()
+		s.notifyLocked(Broken)
 	case f.kind == kindCancel:
-		s.cancelLocked()
+		s.notifyLocked(decodeReason(f.Meta))
 	case f.kind == kindCredit && len(f.Meta) == 4:
 		s.credit += int(binary.BigEndian.Uint32(f.Meta))
 		s.changed.Broadcast()

@@ -33,7 +33,7 @@ const (
 	kindMessage kind = 2
 	kindLast    kind = 3 // a message that ends the stream
 	kindReset   kind = 4 // ends the stream without a message
-	kindCancel  kind = 5 // overtakes the unread messages, and leaves the stream open
+	kindCancel  kind = 5 // overtakes the unread messages, and leaves the stream open; the meta has a Reason
 	kindCredit  kind = 6 // the meta has the number of further bytes that may be sent
 	kindPing    kind = 7
 	kindPong    kind = 8
@@ -52,10 +52,25 @@ type frame struct {
 	Message
 	kind   kind
 	stream uint64
-	pooled *buffer // holds the message, or is nil
+	pooled *[]byte // holds the message, or is nil
 }
 
-type buffer [MaxData]byte
+// bufferStep is the difference between the sizes of pooled buffers. A window counts the bytes of the
+// messages, so it bounds the memory only if each message nearly fills its buffer.
+const bufferStep = 1 << 10
+
+// A bufferPool has buffers of up to MaxData bytes.
+type bufferPool [MaxData/bufferStep + 1]sync.Pool
+
+func (p *bufferPool) get(size uint32) *[]byte {
+	steps := (size + bufferStep - 1) / bufferStep
+	if b, ok := p[steps].Get().(*[]byte); ok {
+		return b
+	}
+	return new(make([]byte, steps*bufferStep))
+}
+
+func (p *bufferPool) put(b *[]byte) { p[len(*b)/bufferStep].Put(b) }
 
 func appendFrame(b []byte, k kind, stream uint64, m Message) []byte {
 	b = append(b, byte(k))
@@ -66,8 +81,8 @@ func appendFrame(b []byte, k kind, stream uint64, m Message) []byte {
 	return append(b, m.Data...)
 }
 
-// readFrame reads a frame. It takes a *buffer from the pool if the frame fills most of it.
-func readFrame(r *bufio.Reader, pool *sync.Pool) (frame, error) {
+// readFrame reads a frame. A large frame gets its buffer from the pool.
+func readFrame(r *bufio.Reader, pool *bufferPool) (frame, error) {
 	header, err := r.Peek(headerSize)
 	if err != nil {
 		return frame{}, err
@@ -80,8 +95,8 @@ func readFrame(r *bufio.Reader, pool *sync.Pool) (frame, error) {
 	_, _ = r.Discard(headerSize) // The header is buffered.
 	var payload []byte
 	if size := meta + data; size > MaxData/4 && size <= MaxData {
-		f.pooled = pool.Get().(*buffer)
-		payload = f.pooled[:size]
+		f.pooled = pool.get(size)
+		payload = (*f.pooled)[:size]
 	} else {
 		payload = make([]byte, size)
 	}

@@ -20,6 +20,10 @@ const (
 	maxOverdraft = 2 * MaxMeta
 )
 
+// grantDelay is how long a sender may have to wait for the credit of a message that was read. A fast
+// reader finishes half a window sooner, and so needs fewer frames.
+const grantDelay = 10 * time.Millisecond
+
 // ErrReset means that the peer has closed the stream without a last message.
 var ErrReset = errors.New("the other node has ended the request")
 
@@ -32,17 +36,19 @@ type Stream struct {
 	// The mutex of conn guards the fields below.
 	changed  sync.Cond
 	err      error // why the stream has ended
-	canceled bool
-	onCancel func()
+	occurred [Finished + 1]bool
+	notify   func(Reason)
 
 	credit       int // how much may still be sent
 	waitingCost  int // of the message that waits in Conn.blocked, or 0
 	sendDeadline deadline
 
 	unread          []frame
-	lent            *buffer // holds the message that Receive returned last
+	lent            *[]byte // holds the message that Receive returned last
+	lentCost        int     // of that message
 	window          int
-	owed, consumed  int // the costs that were not credited yet, and those of them that were read
+	owed, consumed  int  // the costs that were not credited yet, and those of them that were read
+	grantDue        bool // a timer is about to credit what was read
 	receiveDeadline deadline
 }
 
@@ -81,11 +87,7 @@ func (s *Stream) Receive() (Message, error) {
 	c := s.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s.lent != nil {
-		c.buffers.Put(s.lent)
-		s.lent = nil
-	}
-	s.grantLocked()
+	s.consumeLocked()
 	for len(s.unread) == 0 && s.err == nil && !s.receiveDeadline.passed() {
 		s.unread = nil // An idle stream keeps no memory.
 		s.changed.Wait()
@@ -99,7 +101,7 @@ func (s *Stream) Receive() (Message, error) {
 	f := s.unread[0]
 	s.unread[0] = frame{}
 	s.unread, s.lent = s.unread[1:], f.pooled
-	s.consumed += f.cost()
+	s.lentCost = f.cost()
 	return f.Message, nil
 }
 
@@ -108,25 +110,6 @@ func (s *Stream) SetSendDeadline(t time.Time) { s.setDeadline(&s.sendDeadline, t
 
 // SetReceiveDeadline is SetSendDeadline for Receive.
 func (s *Stream) SetReceiveDeadline(t time.Time) { s.setDeadline(&s.receiveDeadline, t) }
-
-// Cancel makes the peer call the function of OnCancel.
-func (s *Stream) Cancel() {
-	s.conn.mu.Lock()
-	defer s.conn.mu.Unlock()
-	if s.err == nil {
-		s.conn.queueLocked(kindCancel, s.id, Message{})
-	}
-}
-
-// OnCancel calls f in a goroutine when the peer cancels or resets the stream, or the connection breaks.
-func (s *Stream) OnCancel(f func()) {
-	s.conn.mu.Lock()
-	defer s.conn.mu.Unlock()
-	s.onCancel = f
-	if s.canceled {
-		s.cancelLocked()
-	}
-}
 
 // Reset ends the stream, unless it has ended.
 func (s *Stream) Reset() {
@@ -189,28 +172,58 @@ func (s *Stream) receiveLocked(f frame) error {
 	}
 	s.unread = append(s.unread, f)
 	s.changed.Broadcast()
-	if f.Last {
-		s.endLocked(net.ErrClosed)
+	if !f.Last {
+		return nil
+	}
+	s.endLocked(net.ErrClosed)
+	if len(s.unread) > 1 || s.lentCost > 0 {
+		s.notifyLocked(Finished)
 	}
 	return nil
 }
 
-// grantLocked returns credit to the peer once half of the window was read. If little is left to read,
-// the window may be what limits the speed, and doubles.
-func (s *Stream) grantLocked() {
-	if s.consumed < s.window/2 || s.err != nil {
-		return
+// consumeLocked frees the message that Receive returned last. Its credit returns to the peer once half
+// of the window was read, or after grantDelay if the peer is short of credit.
+func (s *Stream) consumeLocked() {
+	if s.lent != nil {
+		s.conn.buffers.put(s.lent)
 	}
-	c, credit := s.conn, s.consumed
-	s.owed -= credit
+	s.consumed += s.lentCost
+	s.lent, s.lentCost = nil, 0
+	switch {
+	case s.err != nil, s.consumed == 0:
+	case s.consumed >= s.window/2:
+		s.grantLocked(s.growLocked())
+	case s.owed >= s.window/2 && !s.grantDue:
+		s.grantDue = true
+		time.AfterFunc(grantDelay, s.grantLate)
+	}
+}
+
+// growLocked doubles the window if little is left to read, because the window may then limit the speed.
+func (s *Stream) growLocked() (growth int) {
+	if s.owed-s.consumed < s.window/4 {
+		growth = min(s.window, maxWindow-s.window, maxGrowth-s.conn.grown)
+	}
+	s.conn.grown += growth
+	s.window += growth
+	return growth
+}
+
+func (s *Stream) grantLate() {
+	s.conn.mu.Lock()
+	defer s.conn.mu.Unlock()
+	s.grantDue = false
+	if s.err == nil && s.consumed > 0 {
+		s.grantLocked(0)
+	}
+}
+
+func (s *Stream) grantLocked(growth int) {
+	credit := binary.BigEndian.AppendUint32(nil, uint32(s.consumed+growth))
+	s.conn.queueLocked(kindCredit, s.id, Message{Meta: credit})
+	s.owed -= s.consumed
 	s.consumed = 0
-	if s.owed < s.window/4 {
-		growth := min(s.window, maxWindow-s.window, maxGrowth-c.grown)
-		c.grown += growth
-		s.window += growth
-		credit += growth
-	}
-	c.queueLocked(kindCredit, s.id, Message{Meta: binary.BigEndian.AppendUint32(nil, uint32(credit))})
 }
 
 func (s *Stream) setDeadline(d *deadline, t time.Time) {
@@ -235,14 +248,6 @@ func (s *Stream) wake() {
 	s.conn.mu.Lock()
 	defer s.conn.mu.Unlock()
 	s.changed.Broadcast()
-}
-
-func (s *Stream) cancelLocked() {
-	s.canceled = true
-	if s.onCancel != nil {
-		go s.onCancel() // Stops at once. It may take locks under which this package is called.
-		s.onCancel = nil
-	}
 }
 
 func (s *Stream) resetLocked() {

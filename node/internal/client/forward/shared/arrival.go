@@ -22,7 +22,12 @@ type Arrival struct {
 	head     wire.ForwardRequest
 	accepts  []string // the client's Accept-Encoding
 	response response
+	canceler canceler
 	taken    atomic.Bool
+	refused  atomic.Bool
+
+	server *Server
+	strays uint64 // Server.strays when the request began
 }
 
 type arrivalKey struct{}
@@ -36,6 +41,12 @@ func Untaken(ctx context.Context) bool {
 	return ok && !a.taken.Load()
 }
 
+// Refused reports whether the forwarding node was told that the request of ctx will not run here.
+func Refused(ctx context.Context) bool {
+	a, ok := ctx.Value(arrivalKey{}).(*Arrival)
+	return ok && a.refused.Load()
+}
+
 // Take returns the arrival of a request to the first handler that asks, and otherwise nil. It restores
 // the headers that the middleware on this node was not meant to see.
 func Take(w http.ResponseWriter, r *http.Request) *Arrival {
@@ -46,11 +57,20 @@ func Take(w http.ResponseWriter, r *http.Request) *Arrival {
 	if a.accepts != nil {
 		r.Header["Accept-Encoding"] = a.accepts
 	}
-	if preset := a.head.GetOrigin().GetResponseHeader(); len(preset) > 0 {
-		hop.FillIn(w.Header(), hop.DecodeHeader(preset))
-	}
+	a.addPreset(w.Header())
 	return a
 }
+
+// addPreset adds the response headers that middleware has set on the forwarding node.
+func (a *Arrival) addPreset(h http.Header) {
+	if preset := a.head.GetOrigin().GetResponseHeader(); len(preset) > 0 {
+		hop.FillIn(h, hop.DecodeHeader(preset))
+	}
+}
+
+// missedForward reports whether the request has certainly not reached Forward. The forwarding node may
+// then repeat it after a 404.
+func (a *Arrival) missedForward() bool { return !a.taken.Load() && a.server.strays.Load() == a.strays }
 
 // Route returns the hop.Route.Name of the request's key on the forwarding node.
 func (a *Arrival) Route() string { return a.head.GetRoute() }
@@ -63,7 +83,10 @@ func (a *Arrival) Admit() {
 }
 
 // Refuse tells the forwarding node that the request has not run. Whatever is written later is dropped.
-func (a *Arrival) Refuse(hint string, waited time.Duration) { refuse(a.response.stream, hint, waited) }
+func (a *Arrival) Refuse(hint string, waited time.Duration) {
+	a.refused.Store(true)
+	refuse(a.response.stream, hint, waited)
+}
 
 func refuse(s *mux.Stream, hint string, waited time.Duration) {
 	step := &wire.ForwardResponse{Action: wire.ForwardResponse_REFUSE, Hint: hint, Waited: int64(waited)}
@@ -77,19 +100,13 @@ func (c *serverConn) serve(s *mux.Stream) {
 		refuse(s, "", 0)
 		return
 	}
-	a := &Arrival{}
+	a := &Arrival{server: c.owner, strays: c.owner.strays.Load()}
 	w := &a.response
 	w.arrival, w.stream, w.requests, w.header = a, s, c.requests, http.Header{}
-	ctx, cancel := context.WithCancel(context.WithValue(c.base, arrivalKey{}, a))
-	defer cancel()
-	s.OnCancel(cancel)
 	defer w.release()
 	defer c.logPanic(a)
-	if r, err := a.readRequest(ctx); err != nil {
+	if err := a.run(context.WithValue(c.base, arrivalKey{}, a), c.server.Handler); err != nil {
 		hop.RespondInvalid(w, err)
-	} else {
-		defer inflight.RemoveUploads(r)
-		c.server.Handler.ServeHTTP(w.forHandler(), r)
 	}
 	w.finish()
 }
@@ -102,29 +119,40 @@ func (c *serverConn) logPanic(a *Arrival) {
 	}
 }
 
-func (a *Arrival) readRequest(ctx context.Context) (*http.Request, error) {
+// run reads the request and passes it to h. After an error, h has not run.
+func (a *Arrival) run(ctx context.Context, h http.Handler) error {
 	w := &a.response
 	first, err := w.stream.Receive()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if err := a.head.UnmarshalVT(first.Meta); err != nil {
-		return nil, err
+		return err
 	}
+	if timeout := a.head.GetTimeout(); timeout != 0 {
+		ctx, a.canceler.cancel = context.WithTimeout(ctx, time.Duration(timeout))
+	} else {
+		ctx, a.canceler.cancel = context.WithCancel(ctx)
+	}
+	defer a.canceler.cancel()
 	r, err := decodeRequest(ctx, &a.head)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	a.accepts = r.Header["Accept-Encoding"]
 	if a.accepts != nil { // Middleware on the forwarding node compresses, so middleware here must not.
 		r.Header["Accept-Encoding"] = []string{"identity"}
 	}
-	w.request = r
-	w.body.init(w.stream, first.Data, a.head.GetMoreBody(), r.Trailer)
+	w.body.init(a, first.Data, r.Trailer)
 	if len(first.Data) > 0 || a.head.GetMoreBody() {
 		r.Body = &w.body
+	} else {
+		a.canceler.advance(afterBody)
 	}
-	return r, nil
+	w.stream.Notify(a.canceler.notify)
+	defer inflight.RemoveUploads(r)
+	h.ServeHTTP(w.forHandler(), r)
+	return nil
 }
 
 func decodeRequest(ctx context.Context, head *wire.ForwardRequest) (_ *http.Request, err error) {

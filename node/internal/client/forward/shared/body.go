@@ -1,8 +1,10 @@
 package shared
 
 import (
+	"errors"
 	"io"
 	"net/http"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +16,7 @@ import (
 
 // A body is the body of a request that has come over a shared connection.
 type body struct {
+	arrival *Arrival
 	stream  *mux.Stream
 	trailer http.Header // nil if none was declared
 	closed  atomic.Bool
@@ -24,9 +27,9 @@ type body struct {
 	err    error // follows unread
 }
 
-func (b *body) init(s *mux.Stream, first []byte, more bool, trailer http.Header) {
-	b.stream, b.unread, b.trailer = s, first, trailer
-	if !more {
+func (b *body) init(a *Arrival, first []byte, trailer http.Header) {
+	b.arrival, b.stream, b.unread, b.trailer = a, a.response.stream, first, trailer
+	if !a.head.GetMoreBody() {
 		b.err = io.EOF
 	}
 }
@@ -45,8 +48,13 @@ func (b *body) Read(p []byte) (int, error) {
 	}
 	n := copy(p, b.unread)
 	b.unread = b.unread[n:]
-	if len(b.unread) > 0 {
+	if len(b.unread) > 0 || b.err == nil {
 		return n, nil
+	}
+	b.arrival.canceler.advance(afterBody)
+	connFailed := errors.Is(b.err, io.ErrUnexpectedEOF) || errors.Is(b.err, os.ErrDeadlineExceeded)
+	if connFailed && b.arrival.head.GetOrigin().GetProtoMajor() == 1 {
+		b.arrival.canceler.cancel() // An HTTP/1 server does that before the read returns.
 	}
 	return n, b.err
 }
@@ -55,6 +63,7 @@ func (b *body) Read(p []byte) (int, error) {
 func (b *body) Close() error {
 	if !b.closed.Swap(true) {
 		b.stream.SetReceiveDeadline(time.Now())
+		b.arrival.canceler.advance(afterBody)
 	}
 	return nil
 }

@@ -11,4 +11,7 @@
 // does the same with the client's connection. The forwarding node's server thus chooses the framing,
 // guesses the content type and answers Expect, as it would for a local handler. When the request
 // reaches a handler of Forward, that handler takes its Arrival, and admits or refuses it.
+//
+// After a hijack, the handler has a tunnel to the relay's clientConn. The relay passes on why its
+// request's context has ended, and the Arrival's canceler ends the handler's context when a server would.
 package shared

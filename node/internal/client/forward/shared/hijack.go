@@ -2,6 +2,7 @@ package shared
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/client/forward/hop"
@@ -23,6 +25,7 @@ func (w hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	if w.err != nil {
 		return nil, nil, w.err
 	}
+	w.arrival.canceler.advance(hijacked)
 	c := &tunnel{stream: w.stream, origin: w.arrival.head.GetOrigin(), unread: w.body.takeUnread()}
 	_ = c.SetDeadline(time.Time{})
 	w.next.Action = wire.ForwardResponse_HIJACK
@@ -31,15 +34,31 @@ func (w hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	}
 	w.err = http.ErrHijacked
 	w.requests.Leave()
-	return c, bufio.NewReadWriter(bufio.NewReader(c), bufio.NewWriter(c)), nil
+	reader := cancelingReader{c, w.arrival.canceler.cancel}
+	return c, bufio.NewReadWriter(bufio.NewReader(reader), bufio.NewWriter(c)), nil
+}
+
+// A cancelingReader ends the request's context at an error, as the buffered reader of net/http does.
+type cancelingReader struct {
+	conn   *tunnel
+	cancel context.CancelFunc
+}
+
+func (r cancelingReader) Read(p []byte) (int, error) {
+	n, err := r.conn.Read(p)
+	if err != nil {
+		r.cancel()
+	}
+	return n, err
 }
 
 // A tunnel is the client's hijacked connection, as the handler on another node sees it.
 type tunnel struct {
-	stream  *mux.Stream
-	origin  *wire.ForwardOrigin
-	writing sync.Mutex  // keeps the parts of a write together
-	stuck   atomic.Bool // a write is in progress, or the last one has failed
+	stream     *mux.Stream
+	origin     *wire.ForwardOrigin
+	writing    sync.Mutex  // keeps the parts of a write together
+	stuck      atomic.Bool // a write is in progress, or the last one has failed
+	halfClosed atomic.Bool
 
 	reading sync.Mutex // guards the fields below
 	unread  []byte
@@ -67,6 +86,9 @@ func (c *tunnel) Read(p []byte) (int, error) {
 func (c *tunnel) Write(p []byte) (n int, err error) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
+	if c.halfClosed.Load() {
+		return 0, syscall.EPIPE
+	}
 	c.stuck.Store(true)
 	for part := range slices.Chunk(p, mux.MaxData) {
 		if err := c.stream.Send(mux.Message{Data: part}); err != nil {
@@ -88,7 +110,10 @@ func (c *tunnel) Close() error {
 }
 
 // CloseWrite lets one side of an upgraded connection finish before the other.
-func (c *tunnel) CloseWrite() error { return post(c.stream, wire.ForwardResponse_CLOSE_WRITE) }
+func (c *tunnel) CloseWrite() error {
+	c.halfClosed.Store(true)
+	return post(c.stream, wire.ForwardResponse_CLOSE_WRITE)
+}
 
 func (c *tunnel) LocalAddr() net.Addr  { return hop.ParseAddr(c.origin.GetLocalAddr()) }
 func (c *tunnel) RemoteAddr() net.Addr { return hop.ParseAddr(c.origin.GetRemoteAddr()) }

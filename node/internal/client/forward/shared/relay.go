@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
-	"net"
 	"net/http"
 	"time"
 
@@ -17,28 +15,27 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// cancelPatience is how long the relay of a canceled request waits for the handler to end its response.
-const cancelPatience = inflight.Grace / 4
-
-var errStreamBroken = errors.New("the forwarded request was interrupted")
+var (
+	errStreamBroken = errors.New("the forwarded request was interrupted")
+	errInvalidStep  = errors.New("the other node has sent an invalid response")
+)
 
 // A relay repeats on the client's connection what the handler does on another node.
 type relay struct {
-	w      http.ResponseWriter
-	r      *http.Request
-	stream *mux.Stream
-	upload *Upload
+	request *inflight.Request
+	w       http.ResponseWriter
+	r       *http.Request
+	stream  *mux.Stream
+	upload  *Upload
 
 	uploaded chan struct{} // closed when the body was sent; nil until the handler asks for it
 	begun    bool          // the client has got a final header, or its connection is hijacked
-	conn     net.Conn      // the hijacked connection, or nil
+	conn     *clientConn   // the hijacked connection, or nil
 }
 
 // Forward makes one attempt. If the peer serves no shared connections, the result has ErrUnsupported.
 func (c *Client) Forward(a *hop.Attempt, upload *Upload) hop.Result {
-	x := relay{w: a.Request.Writer, r: a.Request.HTTP, upload: upload}
-	var err error
-	x.stream, err = c.open(a, upload)
+	stream, err := c.open(a, upload)
 	switch {
 	case errors.Is(err, mux.ErrTooLarge):
 		return hop.Result{Outcome: hop.Invalid, Err: err}
@@ -47,10 +44,15 @@ func (c *Client) Forward(a *hop.Attempt, upload *Upload) hop.Result {
 	case err != nil:
 		return hop.Result{Err: fmt.Errorf("%s: %w", a.Member.Addr, err)}
 	}
+	return relayStream(a, upload, stream)
+}
+
+func relayStream(a *hop.Attempt, upload *Upload, stream *mux.Stream) hop.Result {
+	request := a.Request
+	x := relay{request: request, w: request.Writer, r: request.HTTP, stream: stream, upload: upload}
 	defer x.close()
-	request, stream := a.Request, x.stream
-	stream.OnCancel(func() { request.Abort(errStreamBroken) })                   // The relay may be blocked by its client.
-	defer context.AfterFunc(x.r.Context(), func() { cancel(request, stream) })() // Runs at most once.
+	x.watchStream()
+	defer context.AfterFunc(x.r.Context(), func() { passCancellation(request, stream) })() // Runs at most once.
 	return x.run(a)
 }
 
@@ -75,20 +77,26 @@ func (c *Client) open(a *hop.Attempt, upload *Upload) (*mux.Stream, error) {
 	if err := conn.Confirm(contactLifetime, c.rt.Allow(contactLifetime)); err != nil {
 		return nil, err
 	}
-	if r.Context().Err() != nil {
-		return nil, context.Cause(r.Context())
+	// A context that has merely ended keeps no handler from running on one server either.
+	if a.Request.Aborted() {
+		return nil, errors.Join(errStreamBroken, context.Cause(r.Context()))
+	}
+	if deadline, ok := r.Context().Deadline(); ok {
+		head.Timeout = hop.TimeoutUntil(deadline)
 	}
 	return conn.Open(mux.Message{Meta: encode(head), Data: body})
 }
 
-// cancel passes the end of the request's context on to the handler, which may still respond.
-func cancel(request *inflight.Request, s *mux.Stream) {
-	s.Cancel()
-	if request.Aborted() {
-		s.SetReceiveDeadline(time.Now().Add(cancelPatience))
-	} else if !request.Hijacked() { // A hijacked connection does not depend on the context.
-		s.SetReceiveDeadline(time.Now().Add(inflight.Grace))
-	}
+// watchStream frees a relay that is blocked by its client when the stream ends.
+func (x *relay) watchStream() {
+	request, conn := x.request, x.conn
+	x.stream.Notify(func(reason mux.Reason) {
+		if reason == mux.Broken {
+			request.Abort(errStreamBroken)
+		} else if reason == mux.Finished && conn != nil {
+			conn.linger()
+		}
+	})
 }
 
 func (x *relay) run(a *hop.Attempt) hop.Result {
@@ -96,7 +104,7 @@ func (x *relay) run(a *hop.Attempt) hop.Result {
 		var step wire.ForwardResponse
 		m, err := x.stream.Receive()
 		if err == nil {
-			err = step.UnmarshalVT(m.Meta)
+			err = x.decode(m, &step)
 		}
 		if err != nil {
 			return x.failure(err)
@@ -108,12 +116,33 @@ func (x *relay) run(a *hop.Attempt) hop.Result {
 			a.Accepted()
 		}
 		if err := x.apply(&step, m.Data); err != nil {
+			if x.conn != nil {
+				x.conn.awaitInput()
+			}
 			return hop.Result{Outcome: hop.Canceled, Err: err, Abort: x.conn == nil}
 		}
 		if m.Last {
 			return hop.Result{Outcome: hop.Answered}
 		}
 	}
+}
+
+// decode rejects the steps that no handler can cause. Some would make net/http panic.
+func (x *relay) decode(m mux.Message, step *wire.ForwardResponse) error {
+	if err := step.UnmarshalVT(m.Meta); err != nil {
+		return err
+	}
+	status, action := int(step.GetStatus()), step.GetAction()
+	hasHeader := x.begun || inflight.IsFinal(status)
+	flushes := action == wire.ForwardResponse_FLUSH
+	switch {
+	case status != 0 && (x.begun || !isValidStatus(status)),
+		!hasHeader && (len(m.Data) > 0 || flushes),
+		x.conn != nil && (flushes || action == wire.ForwardResponse_HIJACK),
+		x.conn == nil && action == wire.ForwardResponse_CLOSE_WRITE:
+		return errInvalidStep
+	}
+	return nil
 }
 
 func (x *relay) refusal(step *wire.ForwardResponse) hop.Result {
@@ -156,7 +185,7 @@ func (x *relay) write(data []byte) (err error) {
 	switch {
 	case len(data) == 0:
 	case x.conn != nil:
-		_, err = x.conn.Write(data)
+		err = x.conn.write(data)
 	default:
 		_, err = x.w.Write(data)
 		if x.r.Method == http.MethodHead { // HTTP/2 fails the writes that follow the header.
@@ -180,7 +209,7 @@ func (x *relay) act(step *wire.ForwardResponse) error {
 	case wire.ForwardResponse_HIJACK:
 		return x.hijack()
 	case wire.ForwardResponse_CLOSE_WRITE:
-		return inflight.CloseWrite(x.conn)
+		return inflight.CloseWrite(x.conn.Conn)
 	}
 	return nil
 }
@@ -200,7 +229,9 @@ func (x *relay) writeHeader(step *wire.ForwardResponse) {
 	if status >= http.StatusOK {
 		x.upload.CloseConnIfUnread(x.w, x.r)
 	}
-	x.w.WriteHeader(status)
+	if !step.GetImplicitStatus() {
+		x.w.WriteHeader(status)
+	}
 	if !x.begun {
 		clear(h)
 		maps.Copy(h, preset)
@@ -220,23 +251,19 @@ func (x *relay) sendBody() {
 }
 
 func (x *relay) hijack() error {
-	x.upload.Abandon(x.w, time.Hour) // Hijacking clears this deadline.
+	x.upload.Abandon(x.r.Context(), x.w, time.Hour) // Hijacking clears this deadline.
 	conn, buffered, err := http.NewResponseController(x.w).Hijack()
 	if err != nil {
 		return err
 	}
-	x.conn, x.begun = conn, true
+	x.conn, x.begun = &clientConn{Conn: conn, stream: x.stream}, true
+	x.watchStream()
 	uploaded := x.uploaded
 	go func() { // Stops when close has closed the connection and the stream.
 		if uploaded != nil {
 			<-uploaded
 		}
-		err := copyToStream(x.stream, buffered)
-		if errors.Is(err, io.EOF) {
-			_ = x.stream.Post(mux.Message{Meta: encode(&wire.ForwardEnd{Cause: wire.ForwardEnd_CONN_CLOSED})})
-		} else {
-			x.stream.Reset()
-		}
+		x.conn.sendInput(buffered.Reader)
 	}()
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
@@ -22,11 +23,11 @@ const maxBuffered = 4 << 10
 // that a server's writer would, without asking the relay.
 type response struct {
 	arrival  *Arrival
-	request  *http.Request
 	stream   *mux.Stream
 	requests *syncx.Gate // left when the handler returns or hijacks
 	body     body
-	lift     sync.Once // of the relay's read deadline
+	lift     sync.Once   // of the relay's read deadline
+	duplex   atomic.Bool // the handler has called EnableFullDuplex
 
 	header    http.Header
 	status    int      // 0 until the final header is written
@@ -51,10 +52,14 @@ func (w *response) WriteHeader(status int) {
 	if w.status != 0 || w.err != nil {
 		return
 	}
-	if status < 100 || status > 999 {
+	if !isValidStatus(status) {
 		panic(fmt.Sprintf("invalid WriteHeader code %v", status))
 	}
-	w.next.Status, w.next.Header, w.next.LacksPreset = int32(status), hop.EncodeHeader(w.header), !w.arrival.taken.Load()
+	w.next.LacksPreset = w.arrival.missedForward()
+	if !w.next.GetLacksPreset() && !w.arrival.taken.Load() {
+		w.arrival.addPreset(w.header)
+	}
+	w.next.Status, w.next.Header = int32(status), hop.EncodeHeader(w.header)
 	if !inflight.IsFinal(status) {
 		_ = w.send(nil, false) // The next write returns the error.
 		return
@@ -125,13 +130,22 @@ func (w *response) SetWriteDeadline(t time.Time) error {
 	return w.stream.Post(mux.Message{Meta: encode(step)})
 }
 
-// EnableFullDuplex has nothing to do, because a relayed request is always full duplex.
-func (w *response) EnableFullDuplex() error { return nil }
+// EnableFullDuplex only delays a cancellation, because a relayed request is always full duplex.
+func (w *response) EnableFullDuplex() error {
+	w.duplex.Store(true)
+	return nil
+}
 
 // send sends the pending step with data.
 func (w *response) send(data []byte, last bool) error {
+	if w.next.GetStatus() >= http.StatusOK && !w.duplex.Load() {
+		w.arrival.canceler.advance(afterBody) // An HTTP/1 server would now discard the body.
+	}
 	if w.err == nil {
 		w.err = w.stream.Send(mux.Message{Meta: encode(&w.next), Data: data, Last: last})
+		if w.err != nil && !last {
+			w.arrival.canceler.cancel() // A server does that after a failed write.
+		}
 	}
 	w.next, w.buffered = wire.ForwardResponse{}, w.buffered[:0]
 	return w.err
@@ -142,6 +156,7 @@ func (w *response) finish() {
 	if w.err != nil {
 		return
 	}
+	w.next.ImplicitStatus = w.status == 0
 	w.WriteHeader(http.StatusOK)
 	trailer := http.Header{}
 	for name, values := range w.header {
@@ -160,6 +175,8 @@ func (w *response) release() {
 		w.requests.Leave()
 	}
 }
+
+func isValidStatus(status int) bool { return status >= 100 && status <= 999 }
 
 // declares reports whether the values of a Trailer field list the name.
 func declares(lists []string, name string) bool {

@@ -3,7 +3,6 @@ package shared
 import (
 	"bufio"
 	"context"
-	"io"
 	"net"
 	"net/http"
 	"sync"
@@ -20,18 +19,12 @@ import (
 // would spend much of a short request on growing its stack.
 const maxIdleWorkers = 64
 
-// placeholderRequest stands for a shared connection in the user's server.
-//
-// An http.Server knows only the requests that it has read itself. For each shared connection, the
-// listener therefore gives it a pipe with this request, which lasts as long as the real requests do.
-// Shutdown then waits for them, Close ends them, and they inherit the server's contexts.
-const placeholderRequest = "GET /oarlock-shared-connection HTTP/1.1\r\nHost: oarlock\r\nConnection: close\r\n\r\n"
-
 // A Server accepts shared connections. It is safe for concurrent use.
 type Server struct {
 	rt      *base.Runtime
 	cluster func() string
 	enabled atomic.Bool
+	strays  atomic.Uint64 // the calls of NoteStray
 
 	draining context.Context
 	drain    context.CancelFunc
@@ -47,6 +40,10 @@ func NewServer(rt *base.Runtime, cluster func() string) *Server {
 
 // Enable records that the handler of the user's server calls Intercept.
 func (s *Server) Enable() { s.enabled.Store(true) }
+
+// NoteStray must be called when Forward gets a request that may be an arrival which middleware has changed
+// beyond recognition. No arrival in progress then claims to have missed Forward.
+func (s *Server) NoteStray() { s.strays.Add(1) }
 
 // Drain tells the peers to send no more requests. The returned channel is closed once they have
 // received all responses and closed their connections.
@@ -77,30 +74,20 @@ func (s *Server) Serve(conn net.Conn, l *port.Listener) {
 
 // offer gives the user's server the placeholder of a connection, and waits until both have ended.
 func (s *Server) offer(conn net.Conn, l *port.Listener) {
-	c := &serverConn{Addr: conn.LocalAddr(), requests: syncx.NewGate(), work: make(chan *mux.Stream), closing: l.Context()}
+	c := &serverConn{Addr: conn.LocalAddr(), owner: s, requests: syncx.NewGate(), work: make(chan *mux.Stream), closing: l.Context()}
 	c.mux = mux.New(conn, c.accept)
 	defer c.mux.Close()
-	here, there := net.Pipe()
-	if !l.Offer(&placeholder{Conn: there, shared: c, remote: conn.RemoteAddr()}) {
-		return
-	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	defer here.Close()
-	defer context.AfterFunc(s.rt.Ctx, c.mux.Close)()
-	var answered syncx.Signal
-	wg.Go(func() { // Stops when either side closes the pipe.
-		_, _ = io.WriteString(here, placeholderRequest)
-		if n, _ := io.Copy(io.Discard, here); n > 0 {
-			answered.Fire()
-		}
-	})
+	ctx, cancel := context.WithCancel(s.rt.Ctx)
+	defer cancel()
+	context.AfterFunc(ctx, c.mux.Close)
+	answered := make(chan bool, 1)
+	wg.Go(func() { answered <- c.sendPlaceholder(ctx, l, conn.RemoteAddr()) }) // Stops with ctx.
 	select {
 	case <-c.intercepted.Done():
-	case <-c.mux.Done():
-		return
-	case <-answered.Done():
-		if c.closing.Err() == nil {
+	case ok := <-answered:
+		if ok && c.closing.Err() == nil {
 			s.rt.Log.Warn("forwarded requests take the slower path, because Node.ForwardListener is served without the handler that Node.ConfigureServer has set")
 			_, _ = conn.Write([]byte{answerUnsupported})
 		}
@@ -112,38 +99,18 @@ func (s *Server) offer(conn net.Conn, l *port.Listener) {
 	c.mux.Run()
 }
 
-// Intercept reports whether r is the placeholder of a shared connection. If so, it returns once the
-// connection or the listener is closed, and the connection's requests have ended.
-func Intercept(w http.ResponseWriter, r *http.Request) bool {
-	c, ok := r.Context().Value(http.LocalAddrContextKey).(*serverConn)
-	if !ok {
-		return false
-	}
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
-	c.server = r.Context().Value(http.ServerContextKey).(*http.Server)
-	// Hijacked requests outlast the placeholder, so the end of this function must not cancel them.
-	base, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
-	defer context.AfterFunc(r.Context(), cancel)()
-	c.base = context.WithValue(base, http.LocalAddrContextKey, c.Addr)
-	c.intercepted.Fire()
-	select {
-	case <-c.closing.Done():
-	case <-c.mux.Done():
-	}
-	c.mux.Drain()
-	<-c.requests.Close()
-	return true
-}
-
 // A serverConn is an accepted connection. It is also the local address of its placeholder, because that
 // address reaches the handler even if the user wraps the listener.
 type serverConn struct {
 	net.Addr
+	owner    *Server
 	mux      *mux.Conn
 	closing  context.Context // ends with the listener
 	requests *syncx.Gate     // those that the server's Shutdown waits for
 	work     chan *mux.Stream
-	idle     base.Quota // the workers that wait
+	idle     base.Quota  // the workers that wait
+	claimed  atomic.Bool // a placeholder has reached Intercept
+	held     atomic.Bool // the server's handler is in Intercept
 
 	intercepted syncx.Signal // fires when the fields below are set
 	server      *http.Server
@@ -170,29 +137,4 @@ func (c *serverConn) runWorker(s *mux.Stream) {
 			return
 		}
 	}
-}
-
-// A placeholder is the server's end of the pipe.
-type placeholder struct {
-	net.Conn
-	shared   *serverConn
-	remote   net.Addr
-	answered atomic.Bool
-}
-
-func (p *placeholder) LocalAddr() net.Addr  { return p.shared }
-func (p *placeholder) RemoteAddr() net.Addr { return p.remote }
-
-func (p *placeholder) Write(b []byte) (int, error) {
-	p.answered.Store(true)
-	return p.Conn.Write(b)
-}
-
-// Close without an answer means that the server was closed. The shared connection must end first. A
-// canceled handler could otherwise return, and its partial response would look complete.
-func (p *placeholder) Close() error {
-	if !p.answered.Load() {
-		p.shared.mux.Close()
-	}
-	return p.Conn.Close()
 }

@@ -1,6 +1,7 @@
 package shared
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -64,6 +65,9 @@ func (u *Upload) Read(p []byte) (int, error) {
 // Close closes the client's body.
 func (u *Upload) Close() error { return u.source.Close() }
 
+// Complete reports whether the request has a body that was read ahead to its end.
+func (u *Upload) Complete() bool { return u.ahead != nil && u.ended.Load() }
+
 // whole returns the body if it is small and has arrived. It does not consume the body.
 func (u *Upload) whole(r *http.Request) (body []byte, ok bool) {
 	if r.ContentLength == 0 || r.Body == nil {
@@ -118,10 +122,10 @@ func (u *Upload) readSource(p []byte) (int, error) {
 }
 
 // Abandon stops reading a body that is no longer needed. The server may wait for the rest for up to d.
-func (u *Upload) Abandon(w http.ResponseWriter, d time.Duration) {
+func (u *Upload) Abandon(ctx context.Context, w http.ResponseWriter, d time.Duration) {
 	if u.source != nil && !u.ended.Load() {
 		u.stopped.Store(true)
-		hop.LimitDrain(w, &u.reading, d)
+		hop.LimitDrain(ctx, w, &u.reading, d)
 	}
 }
 
