@@ -11,6 +11,7 @@ updates:
       - /node/etcdapi/conformance
       - /node/fence/sqltest
       - /node/internal/client/forward/librarytest
+      - /node/oteltrace
     schedule:
       interval: weekly
     groups:
