@@ -38,6 +38,7 @@ func init() {
 		v.onQueued = f
 		return &v
 	}
+	bridge.ClusterBase = func(x bridge.Node) Token { return x.(*Node).clusterBase() }
 	bridge.AwaitFormat = func(ctx context.Context, s bridge.Shard, format uint32) error {
 		return s.(*Shard).awaitFormat(ctx, format)
 	}

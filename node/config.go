@@ -110,6 +110,13 @@ type Config struct {
 	// cluster are gone. It remembers the cluster for an hour after the last node left, for three
 	// days after that node failed, or until it restarts.
 	Bootstrap int
+	// TokensFromClock makes a new cluster start its tokens, revisions and unique IDs at a number from the
+	// clock, as a restore does. A fenced database then accepts the new cluster after all data of the
+	// previous cluster was lost. The numbers have 19 digits.
+	//
+	// Set it on all nodes with Bootstrap or on none, because no cluster forms otherwise. The middle of
+	// their clocks counts. The setting has no effect on a cluster that exists.
+	TokensFromClock bool
 	// Shards is the number of shards of a new cluster, 1 to 512. Zero means 16. The number is fixed
 	// at bootstrap and can never change.
 	//
@@ -292,6 +299,7 @@ func (c Config) settings(ceilings timing.Timeouts) base.Config {
 		HistoryBytes:      c.HistoryBytes,
 		MaxFormat:         c.MaxFormat,
 		Bootstrap:         c.Bootstrap,
+		TokensFromClock:   c.TokensFromClock,
 		Shards:            c.Shards,
 		Replicas:          c.Replicas,
 		BootstrapShards:   c.shards(),

@@ -125,7 +125,8 @@ func (n *Node) withRecovery(ctx context.Context, f func(context.Context, *recove
 }
 
 // Base returns the number above which the shard's tokens and revisions have continued since its last
-// restore or recovery, or zero if there was none. A counter that must never repeat can jump to that number.
+// restore or recovery, or since a bootstrap with [Config.TokensFromClock]. Otherwise it returns zero.
+// A counter that must never repeat can jump to that number.
 // Base asks the shard's owner, and its errors are those of [Shard.Get].
 func (s *Shard) Base(ctx context.Context) (Token, error) {
 	ctx, end, err := callctx.Begin(ctx, s.n.rt, true)
@@ -141,8 +142,7 @@ func (s *Shard) Base(ctx context.Context) (Token, error) {
 	if err != nil {
 		return 0, err
 	}
-	restored, _ := s.n.Restoration()
-	return max(restored.Base, Token(id.GetRecoveryBase())), nil
+	return max(s.n.clusterBase(), Token(id.GetRecoveryBase())), nil
 }
 
 // openRecovery creates the node's part in recoveries. It fails if a recovery has removed the node.

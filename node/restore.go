@@ -161,8 +161,9 @@ type Restoration struct {
 // Restoration describes the restore that created this node's cluster. It returns false if the
 // cluster was bootstrapped, or the node belongs to none yet. It never blocks.
 func (n *Node) Restoration() (Restoration, bool) {
-	x := n.dir.State().Plan.GetRestored()
-	if x == nil {
+	plan := n.dir.State().Plan
+	x := plan.GetRestored()
+	if x == nil || plan.FromClock() {
 		return Restoration{}, false
 	}
 	r := Restoration{FromCluster: x.GetFromCluster(), Time: time.Unix(0, x.GetTime()).UTC(), Base: Token(x.GetBase())}
@@ -171,3 +172,6 @@ func (n *Node) Restoration() (Restoration, bool) {
 	}
 	return r, true
 }
+
+// clusterBase returns the base from a restore or from Config.TokensFromClock, or zero.
+func (n *Node) clusterBase() Token { return Token(n.dir.State().Plan.GetRestored().GetBase()) }

@@ -135,7 +135,7 @@ func (n *Node) listen(advertise string) (transport.Transport, error) {
 // admitByName keeps a node that gossip has refused for its cluster name from asking for the cluster's
 // plan, or proposing one. Release 0.1.0 knows nothing of names, and would try both.
 func (n *Node) admitByName(method uint16, h *wire.Header) error {
-	if n.cfg.ClusterName == "" || !slices.Contains([]uint16{wire.MethodPlan, wire.MethodCluster}, method) {
+	if n.cfg.ClusterName == "" || !slices.Contains([]uint16{wire.MethodPlan, wire.MethodClockPlan, wire.MethodCluster}, method) {
 		return nil
 	}
 	if _, known := n.peers.Gossip.Member(h.GetFrom()); known {

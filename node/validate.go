@@ -141,6 +141,8 @@ func (c Config) validateCluster(p *configErrors) {
 		p.add("Bootstrap", c.Bootstrap, fmt.Sprintf("use 0, 1, or at least Replicas, %d", c.replicas()))
 	case c.Bootstrap > maxBootstrap:
 		p.add("Bootstrap", c.Bootstrap, fmt.Sprintf("use at most %d", maxBootstrap))
+	case c.Bootstrap > 0 && c.TokensFromClock && c.MaxFormat == 1:
+		p.add("MaxFormat", c.MaxFormat, "use 0 or at least 2 with TokensFromClock")
 	case c.Bootstrap > 0 && c.NoReplicas:
 		p.add("NoReplicas", true, "leave it false on nodes that bootstrap a cluster")
 	}

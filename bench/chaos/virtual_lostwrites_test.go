@@ -198,7 +198,8 @@ func startTaskSet(ctx context.Context, c *workload.Client, parts *errgroup.Group
 func repeatActivity(ctx context.Context, c *workload.Client, at int, name string, round func() bool) error {
 	progress := c.Activity(at, name)
 	for c.Pause(ctx, time.Second) {
-		if began := c.Now(); round() {
+		began := c.Now()
+		if round() {
 			progress(began)
 		}
 	}

@@ -29,10 +29,10 @@ type Options struct {
 	// Min is the smallest ID that the Generator returns. Zero means 1. Use it to continue an
 	// existing sequence.
 	Min int64
-	// NoJump keeps the sequence from jumping after a restore or a recovery. The counter may lack
-	// the blocks that were reserved last, so by default IDs continue above
-	// node.Shard.Base, which is about 2^61. With NoJump, IDs repeat after a restore unless Min
-	// exceeds all IDs in use. Set it on every Generator of the sequence or on none.
+	// NoJump keeps the sequence from jumping after a restore or a recovery, and in a cluster with
+	// node.Config.TokensFromClock. The counter may lack the blocks that were reserved last, so by
+	// default IDs continue above node.Shard.Base, which is about 2^61. With NoJump, IDs then repeat
+	// unless Min exceeds all IDs in use. Set it on every Generator of the sequence or on none.
 	NoJump bool
 }
 
@@ -106,7 +106,7 @@ func (g *Generator) reserve(ctx context.Context) (block, error) {
 			return block{}, err
 		}
 		last, least := added.Results[0].Number, g.min
-		// Only a restored or recovered shard has revisions of a later era.
+		// Only a shard with a base has revisions of a later era.
 		if node.Token(added.Revision).Era() > 0 && !g.noJump {
 			floor, err := g.shard.Base(ctx)
 			if err != nil {

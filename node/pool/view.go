@@ -91,7 +91,7 @@ func (p *Pool) follow(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case base.IsOutage(err), errors.Is(err, node.ErrOverloaded), errors.Is(err, node.ErrCompacted):
+		case base.IsOutage(err), errors.Is(err, node.ErrOverloaded), errors.Is(err, node.ErrNoSpace), errors.Is(err, node.ErrCompacted):
 			syncx.Sleep(ctx, retryInterval)
 		case err != nil:
 			return err

@@ -20,7 +20,7 @@ func definitionMutants() []mutant {
 		to:   "recovery > 0",
 	}, {
 		name: "new-process-redefines", pkg: definitions,
-		testPkg: scenarios, run: "TestRecover_NewProcessFindsDefinitions", check: "a second p",
+		testPkg: scenarios, run: "TestRecover_NewProcessFindsDefinitions", check: "a second pool",
 		from: "gone || m.ID == n.ID()",
 		to:   `gone || m.ID != ""`,
 	}, {

@@ -230,6 +230,7 @@ func TestManifests_Deployment(t *testing.T) {
 	want := find[*appsv1.StatefulSet](t, "app").Spec.Template
 	spec := &want.Spec
 	spec.Containers[0].Args = slices.Insert(spec.Containers[0].Args, 3, "--ephemeral")
+	spec.Containers[0].Env = append(spec.Containers[0].Env, corev1.EnvVar{Name: "OARLOCK_TOKENS_FROM_CLOCK", Value: "true"})
 	empty := corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}
 	spec.Volumes = slices.Insert(spec.Volumes, 0, corev1.Volume{Name: "data", VolumeSource: empty})
 	for i := range spec.TopologySpreadConstraints {

@@ -57,6 +57,8 @@ var (
 	// OnQueued returns a view of a shard. A lock request that has to wait calls f on the caller's
 	// goroutine once the request has a place in the queue.
 	OnQueued func(s Shard, f func()) Shard
+	// ClusterBase returns what Shard.Base returns for a shard that was never recovered.
+	ClusterBase func(Node) fsm.Token
 	// AwaitFormat waits until a shard applies its entries by the rules of a format. A shard reaches a
 	// format shortly after the cluster does. The errors are those of Shard.Get.
 	AwaitFormat func(ctx context.Context, s Shard, format uint32) error

@@ -81,7 +81,7 @@ func Recall(ctx context.Context, n *node.Node, shard *node.Shard, key string) er
 // there was none. The shard may have lost whatever a node has seen at a lower revision.
 func LastRecovery(ctx context.Context, n *node.Node, shard *node.Shard) (node.Revision, error) {
 	first, err := shard.Base(ctx)
-	if restored, _ := n.Restoration(); first == restored.Base {
+	if first == bridge.ClusterBase(n) {
 		return 0, err
 	}
 	return node.Revision(first), err

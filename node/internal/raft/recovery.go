@@ -21,13 +21,23 @@ func ImportIndex(epoch uint64) uint64 { return epoch << 40 }
 // Import durably writes the log of a new group whose only member is its first replica, on this node. The
 // state must have been written before. Replicas that join the group are sent that state.
 func (h *Host) Import(shard, epoch uint64) error {
-	index, id := ImportIndex(epoch), owner.FirstReplica(epoch)
+	id := owner.FirstReplica(epoch)
+	return h.importLog(Replica{shard, id}, ImportIndex(epoch), owner.EpochStart(epoch), map[uint64]string{id: h.c.Node})
+}
+
+// ImportInitial is like Import, for a replica of a bootstrap plan. Every member must do the same, with the
+// same state at raftlog.ImportIndex.
+func (h *Host) ImportInitial(r Replica, members map[uint64]string) error {
+	return h.importLog(r, raftlog.ImportIndex, 1, members)
+}
+
+func (h *Host) importLog(r Replica, index, term uint64, members map[uint64]string) error {
 	snapshot := pb.Snapshot{
-		ShardID: shard, Index: index, OnDiskIndex: index, Term: owner.EpochStart(epoch),
+		ShardID: r.Shard, Index: index, OnDiskIndex: index, Term: term,
 		Type: pb.OnDiskStateMachine, Dummy: true, Imported: true,
-		Membership: pb.Membership{ConfigChangeId: index, Addresses: map[uint64]string{id: h.c.Node}},
+		Membership: pb.Membership{ConfigChangeId: index, Addresses: members},
 	}
-	return h.c.Log.Do(func() error { return h.c.Log.ImportSnapshot(snapshot, id) })
+	return h.c.Log.Do(func() error { return h.c.Log.ImportSnapshot(snapshot, r.ID) })
 }
 
 // OnlyImported reports whether the replica's log is as Import left it.

@@ -104,7 +104,7 @@ func (b *Bootstrapper) step(ctx context.Context) *wire.Plan {
 			b.warnAfterStartup("no cluster found: set Join to the address of a cluster member, or set Bootstrap to create a cluster")
 			return nil
 		}
-		plan = b.propose()
+		plan = b.propose(ctx)
 		if plan == nil {
 			return nil
 		}

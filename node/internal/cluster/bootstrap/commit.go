@@ -28,7 +28,7 @@ func (b *Bootstrapper) commitPlan(ctx context.Context, plan *wire.Plan) *wire.Pl
 	for _, id := range others {
 		go func() { // Stops when answered or after a second. This function waits for it.
 			reply := &wire.PlanReply{}
-			err := b.peers.Call(actx, id, wire.MethodPlan, &wire.PlanRequest{Header: b.peers.Header(), Plan: plan}, reply)
+			err := b.peers.Call(actx, id, planMethod(plan), &wire.PlanRequest{Header: b.peers.Header(), Plan: plan}, reply)
 			// A different UUID means that another node now has the address.
 			if err != nil || reply.GetNode() != id {
 				reply = nil
@@ -48,7 +48,7 @@ func (b *Bootstrapper) commitPlan(ctx context.Context, plan *wire.Plan) *wire.Pl
 		case a.reply != nil:
 			refused = true
 			if a.reply.GetPlan() == nil {
-				b.warnBlocked("a peer rejects the bootstrap plan: use the same Bootstrap, Shards and Replicas and compatible binaries on all nodes", "peer", b.peers.Name(a.node), "id", a.node)
+				b.warnBlocked("a peer rejects the bootstrap plan: use the same Bootstrap, Shards, Replicas and TokensFromClock and compatible binaries on all nodes", "peer", b.peers.Name(a.node), "id", a.node)
 			}
 		default:
 			silent = append(silent, a.node)

@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -17,7 +18,7 @@ import (
 
 // propose creates and stores a plan once enough candidates with the same Config.Bootstrap see each
 // other, if this node is the proposer. The proposer is the candidate with the lowest UUID.
-func (b *Bootstrapper) propose() *wire.Plan {
+func (b *Bootstrapper) propose(ctx context.Context) *wire.Plan {
 	ids, ok := b.candidates()
 	if ok && len(ids) < b.rt.Config.Bootstrap {
 		b.warnAfterStartup("waiting for more nodes with Bootstrap to create a cluster", "found", len(ids), "bootstrap", b.rt.Config.Bootstrap)
@@ -34,17 +35,35 @@ func (b *Bootstrapper) propose() *wire.Plan {
 			return nil
 		}
 	}
-	isProposer := ok && len(ids) >= b.rt.Config.Bootstrap && slices.Min(ids) == b.rt.ID.Node
-	if !isProposer || time.Now().Before(b.nextProposal) {
+	if !ok || len(ids) < b.rt.Config.Bootstrap {
 		return nil
 	}
 	slices.Sort(ids)
-	format, ok := b.commonFormat(ids[:b.rt.Config.Bootstrap])
+	ids = ids[:b.rt.Config.Bootstrap]
+	var dates []time.Time
+	if b.rt.Config.TokensFromClock { // Every candidate asks, because the proposer may lack the setting.
+		dates = b.readClocks(ctx, ids)
+		if dates == nil {
+			return nil
+		}
+	}
+	if ids[0] != b.rt.ID.Node || time.Now().Before(b.nextProposal) {
+		return nil
+	}
+	format, ok := b.commonFormat(ids)
 	if !ok {
 		b.warnBlocked("bootstrap nodes support no common cluster format version: run compatible binaries")
 		return nil
 	}
-	plan := newPlan(b.rt.Config, format, ids[:b.rt.Config.Bootstrap])
+	plan := newPlan(b.rt.Config, format, ids)
+	if dates != nil && !b.addClockBase(plan, dates) {
+		return nil
+	}
+	return b.storeProposal(plan)
+}
+
+// storeProposal stores this node's plan unless the node has a plan, and returns the stored plan.
+func (b *Bootstrapper) storeProposal(plan *wire.Plan) *wire.Plan {
 	stored := plan
 	err := b.dir.Update(func(st *datadir.State) bool {
 		if st.Plan != nil { // Another node's plan came first.
@@ -160,6 +179,9 @@ func CheckConfig(c base.Config, p *wire.Plan) error {
 // acceptable reports whether this node agrees to bootstrap a cluster from the plan, that is,
 // whether its own settings would produce the same layout.
 func (b *Bootstrapper) acceptable(p *wire.Plan) bool {
+	if p.FromClock() != b.rt.Config.TokensFromClock {
+		return false
+	}
 	return b.rt.Config.Bootstrap > 0 && b.rt.Config.Bootstrap == len(p.GetNodes()) && slices.Contains(p.GetNodes(), b.rt.ID.Node) &&
 		b.rt.Config.BootstrapShards == int(p.GetShards()) && b.rt.Config.BootstrapReplicas == int(p.GetReplicas()) && p.GetFormat() >= base.MinFormat && p.GetFormat() <= b.dir.OfferedFormat(b.rt)
 }

@@ -53,6 +53,9 @@ func (rc *Reconciler) Resume() error {
 			continue
 		case bootstrapID != 0 && !rc.dir.State().Started:
 			id = bootstrapID
+			if err := rc.writeClockBase(raft.Replica{Shard: local.ID, ID: id}); err != nil {
+				return err
+			}
 		case bootstrapID != 0 && local.LocalReplica() == bootstrapID, slices.Contains(rc.dir.State().Joined, s):
 			id, ranBefore = max(bootstrapID, local.LocalReplica()), true
 		default:

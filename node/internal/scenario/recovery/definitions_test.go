@@ -19,6 +19,7 @@ import (
 	"github.com/oarlock/oarlock/node/discovery"
 	"github.com/oarlock/oarlock/node/entity"
 	"github.com/oarlock/oarlock/node/ids"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/definitions"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/internal/taskstore"
@@ -64,7 +65,8 @@ func (s setback) recoverShard() {
 // serve runs a part of a service, which must not return before the test ends.
 func (c *outage) serve(what string, f func(context.Context) error) {
 	c.background(func(ctx context.Context) {
-		if err := f(ctx); ctx.Err() == nil {
+		err := f(ctx)
+		if ctx.Err() == nil {
 			c.t.Errorf("%s has returned: %v", what, err)
 		}
 	})
@@ -88,6 +90,8 @@ func TestRecover_ServicesContinue(t *testing.T) {
 				_, err := task.Open[int](t.Context(), n, "keys", nil) // Its placement changes later.
 				c.must(err)
 				s := c.beginSetback(from)
+				// The set's leader would first wait a minute for a node that is down.
+				harness.MustPut(t, n.ShardAt(1), keyspace.TaskSets+"keys", `{"per_key":true}`)
 				checks := []func(){c.startWorkers(n), c.startBarriers(n), c.startHelpers(n), c.startSchedule(n)}
 				time.Sleep(5 * time.Second)
 				s.stopShard()
@@ -226,29 +230,46 @@ func (c *outage) startHelpers(n *node.Node) (check func()) {
 	}
 }
 
-// A process that starts right after a recovery gets the definitions of a slower running process.
+// A process that starts right after a recovery gets the definitions of a process that has yet to notice
+// the recovery. Keepers without a watch stand for that process.
 func TestRecover_NewProcessFindsDefinitions(t *testing.T) {
-	run(t, 6, &nodetest.Options{NoReplicas: 1}, func(t *testing.T, c *outage) {
-		s, slow := c.beginSetback("empty"), c.Node(5)
-		workers := c.openPool(slow, "workers", 3)
-		c.must(workers.Resize(t.Context(), 6))
-		_, err := entity.Open[int](t.Context(), slow, "counters", &entity.Options{Pool: workers})
-		c.must(err)
-		time.Sleep(time.Second)
-		s.stopShard()
-		for _, i := range c.others[:2] {
-			c.Delay(5, i, 50*time.Millisecond, 0)
+	run(t, 5, nil, func(t *testing.T, c *outage) {
+		s, slow := c.beginSetback("empty"), c.Node(c.others[1])
+		for key, value := range map[string]string{
+			"oarlock/pool/workers/definition": `{"initial":3,"partitions":6}`,
+			"oarlock/cron/billing/state":      `{"v":1,"paused":true}`,
+			keyspace.Kinds + "counters":       `{"format":1,"pool":"workers","buckets":3}`,
+			keyspace.TaskSets + "tenants":     `{"per_key":true}`,
+		} {
+			keeper := &definitions.Keeper{Node: slow, Shard: slow.ShardAt(1), Key: key}
+			keeper.Assume([]byte(value))
+			t.Cleanup(keeper.Register())
 		}
+		s.stopShard()
 		c.recover(s.options)
-		c.background(func(ctx context.Context) {
-			_, err := entity.Open[int](ctx, c.node(), "counters", nil)
-			harness.WantErr(t, "a second placement of the kind", err, entity.ErrMismatch)
-		})
-		if got := c.openPool(c.node(), "workers", 6).InitialPartitions(); got != 3 {
+		n := c.node()
+		if got := c.openPool(n, "workers", 6).InitialPartitions(); got != 3 {
 			t.Errorf("got a second pool with %d initial partitions, want 3", got)
 		}
-		time.Sleep(5 * time.Second)
+		_, err := entity.Open[int](t.Context(), n, "counters", nil)
+		harness.WantErr(t, "another placement of the kind", err, entity.ErrMismatch)
+		_, err = task.Open[int](t.Context(), n, "tenants", nil)
+		c.must(err)
+		if d, err := taskstore.New(n, "tenants").Definition(t.Context()); !d.PerKey {
+			t.Errorf("got the set %+v, %v, want PerKey", d, err)
+		}
+		harness.WantErr(t, "cron", runIdleSchedule(t, n, "billing"), context.DeadlineExceeded)
+		if status, err := cron.Get(t.Context(), n, "billing"); !status.Paused {
+			t.Errorf("got the schedule %+v, %v, want its pause", status, err)
+		}
 	})
+}
+
+// runIdleSchedule calls cron.Run for five seconds.
+func runIdleSchedule(t *testing.T, n *node.Node, name string) error {
+	t.Helper()
+	o := &cron.Options{Start: time.Now(), Logger: slog.New(slog.DiscardHandler)}
+	return cron.Run(harness.Within(t, 5*time.Second), n, name, cron.Every(time.Hour), o, func(context.Context, cron.Job) error { return nil })
 }
 
 // The partitions in shards that keep their quorum run on while the pool's plan is lost.
@@ -325,8 +346,6 @@ func TestRecover_KeeperRespectsChanges(t *testing.T) {
 			time.Sleep(3 * time.Second)
 			remove("oarlock/cron/retired/state")
 		})
-		idle := func(context.Context, cron.Job) error { return nil }
-		err := cron.Run(harness.Within(t, 10*time.Second), n, "retired", cron.Every(time.Hour), &cron.Options{Start: time.Now()}, idle)
-		harness.WantErr(t, "a deleted schedule", err, node.ErrNotFound)
+		harness.WantErr(t, "a deleted schedule", runIdleSchedule(t, n, "retired"), node.ErrNotFound)
 	})
 }

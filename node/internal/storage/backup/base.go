@@ -2,7 +2,6 @@ package backup
 
 import (
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
@@ -15,8 +14,6 @@ import (
 // nanosecond, so a cluster's numbers stay behind the clock, and each restore starts above those of
 // all earlier clusters.
 const (
-	// maxBase leaves a restored cluster 2^58 numbers.
-	maxBase = math.MaxInt64 - 1<<58
 	// aheadMargin is how many numbers a cluster that is ahead of the clock is assumed to have used
 	// since its backup, beyond one per nanosecond.
 	aheadMargin = 1 << 33
@@ -29,15 +26,9 @@ const (
 	oldBackup = 366 * 24 * time.Hour
 )
 
-// onClock returns the number that corresponds to a date.
-func onClock(t time.Time) uint64 {
-	since := min(max(t.Sub(time.Unix(0, 0)), 0), maxBase)
-	return uint64(fsm.FirstToken(1)) + uint64(since)
-}
-
 // chooseBase returns the base for a restore of the given backups at the date now.
 func chooseBase(now time.Time, from []*Info, o *RestoreOptions) (chosen uint64, warnings []string, err error) {
-	clock := onClock(now)
+	clock := base.OnClock(now)
 	chosen = max(clock, uint64(o.MinToken))
 	for i, info := range from {
 		var used uint64
@@ -46,7 +37,7 @@ func chooseBase(now time.Time, from []*Info, o *RestoreOptions) (chosen uint64, 
 		}
 		dates := fmt.Sprintf("this machine's clock shows %s, and backup %d was taken at %s",
 			now.UTC().Format(time.RFC3339), i, info.Time.Format(time.RFC3339))
-		switch then := onClock(info.Time); {
+		switch then := base.OnClock(info.Time); {
 		case now.Before(info.Time) && !o.IgnoreClock:
 			return 0, nil, fmt.Errorf("%w: %s: new tokens come from the clock, so correct it, "+
 				"or set IgnoreClock if the backup's date is the wrong one", base.ErrInvalid, dates)
@@ -58,13 +49,13 @@ func chooseBase(now time.Time, from []*Info, o *RestoreOptions) (chosen uint64, 
 			warnings = append(warnings, dates+": if the cluster was restored before, check that the base exceeds that restore's tokens")
 		case used >= then:
 			// An earlier restore had a fast clock or a MinToken. Keep its lead over the clock.
-			chosen = max(chosen, used+min(clock-then, maxBase-aheadMargin)+aheadMargin)
+			chosen = max(chosen, used+min(clock-then, base.MaxBase-aheadMargin)+aheadMargin)
 		}
 		if now.Sub(info.Time) > oldBackup {
 			warnings = append(warnings, dates+": if the clock is ahead, correct it and restore again before starting the node")
 		}
 	}
-	if chosen >= maxBase {
+	if chosen >= base.MaxBase {
 		return 0, nil, fmt.Errorf("%w: new tokens would start at %d, too close to the largest token: check MinToken and this machine's clock, which shows %s",
 			base.ErrInvalid, chosen, now.UTC().Format(time.RFC3339))
 	}
@@ -91,11 +82,11 @@ func clockWait(now time.Time, from []*Info) time.Duration {
 // began at the given base and date, even if that base came from a clock that was ahead. The base of a
 // bootstrapped group is zero.
 func BaseAfter(now time.Time, earlier uint64, began time.Time) (uint64, error) {
-	chosen := onClock(now)
+	chosen := base.OnClock(now)
 	if earlier != 0 {
 		chosen = max(chosen, earlier+uint64(max(now.Sub(began), 0))+aheadMargin)
 	}
-	if chosen >= maxBase {
+	if chosen >= base.MaxBase {
 		return 0, fmt.Errorf("%w: new tokens would start at %d, too close to the largest token: check this machine's clock, which shows %s",
 			base.ErrInvalid, chosen, now.UTC().Format(time.RFC3339))
 	}

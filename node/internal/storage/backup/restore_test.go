@@ -31,9 +31,9 @@ func TestChooseBase(t *testing.T) {
 		warnings int
 	}{
 		{name: "first restore", taken: date, token: 1000, now: date.Add(day)},
-		{name: "restored cluster", taken: date, token: onClock(date.Add(-day)) + perDay, now: date.Add(day)},
-		{name: "cluster that was restored with a fast clock", taken: date, token: onClock(future), now: date.Add(day), warnings: 1},
-		{name: "backup with a date in the future", taken: future, token: onClock(future), now: date, options: RestoreOptions{IgnoreClock: true}, warnings: 2},
+		{name: "restored cluster", taken: date, token: base.OnClock(date.Add(-day)) + perDay, now: date.Add(day)},
+		{name: "cluster that was restored with a fast clock", taken: date, token: base.OnClock(future), now: date.Add(day), warnings: 1},
+		{name: "backup with a date in the future", taken: future, token: base.OnClock(future), now: date, options: RestoreOptions{IgnoreClock: true}, warnings: 2},
 		{name: "machines without a date", taken: time.Unix(1, 0), token: 1000, now: time.Unix(86_401, 0)},
 		{name: "fast clock", taken: date, token: 1000, now: future, warnings: 1},
 	} {
@@ -53,17 +53,17 @@ func TestChooseBase(t *testing.T) {
 // where the next restore would fall below it.
 func TestChooseBase_BackupWithWrongDate(t *testing.T) {
 	const day = 24 * time.Hour
-	from := backupAt(date.Add(day), onClock(date.Add(-day)))
+	from := backupAt(date.Add(day), base.OnClock(date.Add(-day)))
 	first, _, err1 := chooseBase(date, from, &RestoreOptions{IgnoreClock: true})
 	second, _, err2 := chooseBase(date.Add(2*day), from, &RestoreOptions{})
-	if err := errors.Join(err1, err2); err != nil || first < onClock(date) || second <= first {
-		t.Errorf("got the bases %d and then %d, error %v; want them to rise from %d", first, second, err, onClock(date))
+	if err := errors.Join(err1, err2); err != nil || first < base.OnClock(date) || second <= first {
+		t.Errorf("got the bases %d and then %d, error %v; want them to rise from %d", first, second, err, base.OnClock(date))
 	}
 }
 
 // The clock does not order restores whose base is ahead of it, so the report must ask for MinToken.
 func TestChooseBase_WarnsAheadOfClock(t *testing.T) {
-	ahead := onClock(date.AddDate(1, 0, 0))
+	ahead := base.OnClock(date.AddDate(1, 0, 0))
 	for name, c := range map[string]struct{ used, minToken uint64 }{
 		"cluster that is ahead":  {used: ahead},
 		"MinToken that is ahead": {used: 1000, minToken: ahead},

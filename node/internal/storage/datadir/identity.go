@@ -89,6 +89,7 @@ func (d *Dir) load() error {
 			return fmt.Errorf("%w: %s has a damaged plan: restore it: %w", base.ErrInvalidDir, d.Path(IdentityFile), err)
 		}
 	}
+	d.state.removeClockGuard()
 	return nil
 }
 
@@ -102,7 +103,7 @@ func (d *Dir) save() error {
 		}
 		d.state.RawPlan = p
 	}
-	b, err := jsonfields.MarshalIndent(&d.state, d.unknown)
+	b, err := jsonfields.MarshalIndent(d.state.withClockGuard(), d.unknown)
 	if err != nil {
 		return fmt.Errorf("encode identity: %w", err)
 	}

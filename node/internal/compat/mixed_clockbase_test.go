@@ -1,0 +1,43 @@
+//go:build integration
+
+package compat_test
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/compat/rig"
+	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
+)
+
+// A node of release 0.6.0 blocks a bootstrap with TokensFromClock, but can run the cluster afterwards.
+func TestMixed_TokensFromClock(t *testing.T) {
+	rig.Require(t)
+	tree, old := rig.BuildTree(t), rig.BuildRelease(t, "0.6.0")
+	with, without := rig.Config{"Shards": 2, "TokensFromClock": true}, rig.Config{"Shards": 2}
+	c := rig.Stopped(t, 3)
+	c.Start(0, tree, with)
+	c.Start(1, tree, with)
+	c.Start(2, old, without)
+	c.Await("the reason why no cluster forms", func() bool {
+		log, _ := os.ReadFile(c.Dir(0) + ".log")
+		return strings.Contains(string(log), "does not have TokensFromClock")
+	})
+	c.Kill(2)
+	c.Start(2, tree, with)
+	c.AwaitReady()
+
+	load := c.StartLoad()
+	for i := range c.Len() {
+		load.Restart(i, c.Stop, old, without)
+	}
+	load.Verify()
+	for i := range c.Len() {
+		if token := node.Token(c.Must(i, protocol.Request{Op: "lock", Key: fmt.Sprint("last ", i)}).Number); token.Era() == 0 {
+			t.Errorf("node %d: got the token %d, want one from the clock", i, token)
+		}
+	}
+}

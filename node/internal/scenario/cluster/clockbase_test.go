@@ -1,0 +1,174 @@
+//go:build integration
+
+package cluster_test
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/ids"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/nodetest"
+)
+
+func tokensFromClock(_ int, c *node.Config) { c.TokensFromClock = true }
+
+// risingNumbers returns a check that a new token, revision and ID exceed those of its previous call.
+func risingNumbers(t *testing.T) func(step string, n *node.Node) {
+	var last [3]uint64
+	return func(step string, n *node.Node) {
+		t.Helper()
+		generator, err := ids.New(n, "orders", nil)
+		harness.WantErr(t, step, err, nil)
+		id, err := generator.Next(t.Context())
+		harness.WantErr(t, step, err, nil)
+		shard := n.ShardAt(1)
+		next := [3]uint64{uint64(harness.MustLock(t, shard, step).Token()), uint64(harness.MustPut(t, shard, step, "")), uint64(id)}
+		for i := range next {
+			if next[i] <= last[i] {
+				t.Fatalf("%s: a number fell: got %v after %v", step, next, last)
+			}
+		}
+		last = next
+	}
+}
+
+// Each new cluster continues above the lost cluster, although two of its three clocks are wrong.
+func TestTokensFromClock_TotalLoss(t *testing.T) {
+	harness.InBubble(t, func(t *testing.T) {
+		check := risingNumbers(t)
+		for round := range 3 {
+			began := base.OnClock(time.Now())
+			c := nodetest.New(t, 3, &nodetest.Options{Config: tokensFromClock, Env: func(i int, e *env.Env) {
+				e.Wall = func() time.Time { return time.Now().AddDate((i+round)%3-1, 0, 0) }
+			}})
+			c.AwaitReady()
+			n := c.Node(0)
+			if got, err := n.ShardAt(1).Base(t.Context()); uint64(got) < began || uint64(got) > base.OnClock(time.Now()) {
+				t.Errorf("got the base %d, %v, want that of the middle clock", got, err)
+			}
+			if _, restored := n.Restoration(); restored || n.JobsHeld() {
+				t.Error("a new cluster counts as restored")
+			}
+			check(fmt.Sprint("cluster ", round), n)
+			for i := range 3 {
+				c.Kill(i)
+			}
+		}
+	})
+}
+
+// All replicas have the base, including one that joins without the setting. The base outlasts a power
+// loss, and a recovery and a restore continue above it.
+func TestTokensFromClock_Lasts(t *testing.T) {
+	o := &nodetest.Options{Config: func(i int, c *node.Config) { c.TokensFromClock = i < 3 }}
+	harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
+		check := risingNumbers(t)
+		check("start", c.Node(0))
+		for i := range 3 {
+			c.Disk(i).LoseUnsynced(true)
+			c.Kill(i)
+		}
+		for i := range 3 {
+			c.Restart(i)
+		}
+		c.Add(nil)
+		c.AwaitReady()
+		harness.WantErr(t, "drain", c.Node(0).Drain(harness.Within(t, 5*time.Minute)), nil)
+		for i := 1; i <= 3; i++ {
+			c.PinOwner(1, i)
+			c.AwaitOwnedBy(1, i)
+			check(fmt.Sprint("owner ", i), c.Node(i))
+		}
+		c.UnpinOwner(1)
+		var file bytes.Buffer
+		_, err := c.Node(3).Backup(t.Context(), &file, nil)
+		harness.WantErr(t, "backup", err, nil)
+		for i := range 3 {
+			c.Kill(i)
+		}
+		time.Sleep(15 * time.Second)
+		plan, err := c.Node(3).PlanRecovery(t.Context(), nil)
+		harness.WantErr(t, "plan", err, nil)
+		harness.WantErr(t, "recover", c.Node(3).Recover(t.Context(), plan.Confirmation, nil), nil)
+		check("recovered", c.Node(3))
+		c.Kill(3)
+		time.Sleep(10 * time.Second) // A recovery of a shard with a base begins almost 9 s ahead of the clock.
+		c.Restore(3, bytes.NewReader(file.Bytes()))
+		c.Restart(3)
+		c.AwaitReady()
+		check("restored", c.Node(3))
+	})
+}
+
+// Nodes that disagree on the setting form no cluster, whichever of them proposes, and say why.
+func TestTokensFromClock_MixedSettings(t *testing.T) {
+	for _, proposerHasIt := range []bool{true, false} {
+		t.Run(fmt.Sprint("Proposer=", proposerHasIt), func(t *testing.T) {
+			harness.InBubble(t, func(t *testing.T) {
+				bootstrap, setting := 0, [2]bool{}
+				c := nodetest.New(t, 2, &nodetest.Options{Config: func(i int, c *node.Config) { c.Bootstrap, c.TokensFromClock = bootstrap, setting[i] }})
+				with := 0
+				if (c.Node(1).ID() < c.Node(0).ID()) == proposerHasIt {
+					with = 1
+				}
+				bootstrap, setting[with] = 2, true
+				for i := range 2 {
+					c.Kill(i)
+					c.Restart(i)
+				}
+				time.Sleep(15 * time.Second)
+				status := c.Node(with).Status()
+				if status.Cluster != "" || !strings.Contains(fmt.Sprint(status.Problems), "does not have TokensFromClock") {
+					t.Fatalf("got the cluster %q and the problems %q, want no cluster and the cause", status.Cluster, status.Problems)
+				}
+				setting[1-with] = true
+				c.Kill(1 - with)
+				c.Restart(1 - with)
+				c.AwaitReady()
+				if token := harness.MustLock(t, c.Node(0).ShardAt(1), "lock").Token(); token.Era() == 0 {
+					t.Errorf("got the token %d, want one from the clock", token)
+				}
+			})
+		})
+	}
+}
+
+// The setting changes nothing in a cluster that exists.
+func TestTokensFromClock_ExistingCluster(t *testing.T) {
+	set := false
+	harness.Run(t, 1, &nodetest.Options{Config: func(_ int, c *node.Config) { c.TokensFromClock = set }}, func(t *testing.T, c *nodetest.Cluster) {
+		set = true
+		c.Kill(0)
+		c.Restart(0)
+		if token := harness.MustLock(t, c.Node(c.Add(nil)).ShardAt(1), "lock").Token(); token.Era() != 0 {
+			t.Errorf("got the token %d, want a small one", token)
+		}
+	})
+}
+
+// A date that gives no usable base blocks the bootstrap.
+func TestTokensFromClock_AbsurdClock(t *testing.T) {
+	harness.InBubble(t, func(t *testing.T) {
+		c := nodetest.New(t, 1, &nodetest.Options{Config: tokensFromClock, Env: func(_ int, e *env.Env) {
+			e.Wall = func() time.Time { return time.Now().AddDate(500, 0, 0) }
+		}})
+		time.Sleep(5 * time.Second)
+		if problems := c.Node(0).Status().Problems; !strings.Contains(fmt.Sprint(problems), "correct the clocks") {
+			t.Errorf("got the problems %q, want the clock", problems)
+		}
+	})
+}
+
+func TestTokensFromClock_NeedsFormat2(t *testing.T) {
+	config := harness.RealConfig(t.TempDir())
+	config.TokensFromClock, config.MaxFormat = true, 1
+	_, err := node.Open(t.Context(), config)
+	harness.WantErr(t, "open", err, node.ErrInvalid)
+}
