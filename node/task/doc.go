@@ -39,6 +39,9 @@
 //   - A supervisor runs one key with one value, again after each failure.
 //   - A run is one call of the task's function, with its goroutines and requests. A Task is its handle.
 //
+// A planner stores what its balance decides. A worker prepares each incomingMove, reserves a place in the
+// startQueue, and claims the key. A stall reports waits that make no progress.
+//
 // A run that outlasts its holder is a leftover. After a handover, it continues under the lock of
 // its key; see keylock.go. Mutexes are taken in this order: mirror, supervisor, leftovers.
 package task
