@@ -13,11 +13,22 @@ import (
 )
 
 // ErrAuthentication says that a dialled peer and this process do not accept each other's
-// credentials. The text of the error names the likely cause.
+// credentials, or that the connection was closed before the peer answered. The text of the error names
+// the likely cause.
 var ErrAuthentication = errors.New("secure: authentication failed")
 
-var errNoTLS = fmt.Errorf("%w: the peer closed the connection instead of answering TLS: "+
-	"it has no secret or certificate, or is shutting down", ErrAuthentication)
+var errNoTLS error = noTLSError{}
+
+// A noTLSError matches ErrAuthentication, because a peer without credentials hangs up in this way. Its
+// text claims no more than is known: a proxy in front of a dead peer does the same.
+type noTLSError struct{}
+
+func (noTLSError) Error() string {
+	return "secure: the connection was closed instead of answering TLS: " +
+		"the peer is down behind a proxy, is shutting down, or has no secret or certificate"
+}
+
+func (noTLSError) Unwrap() error { return ErrAuthentication }
 
 // Dial opens a connection of protocol p to addr. It returns once both sides have accepted each
 // other, so after an error the peer has received nothing. The error wraps ErrAuthentication, that of
