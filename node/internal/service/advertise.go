@@ -1,51 +1,151 @@
 package service
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"net"
 	"slices"
+	"strconv"
+	"sync"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/service/settings"
 )
 
-const advertiseLookupTimeout = 5 * time.Second
+const (
+	seedLookupTimeout   = 5 * time.Second
+	discoverTimeout     = 30 * time.Second // as node.Config.Discover documents
+	firstSeedPause      = 250 * time.Millisecond
+	maxSeedPause        = 5 * time.Second
+	seedWarningInterval = 30 * time.Second
+)
+
+var errNoRoute = errors.New("no route leads to the seed")
+
+// A machine has the parts of the operating system that decide which address a node advertises.
+type machine struct {
+	addresses func() ([]net.Addr, error)
+	lookup    func(ctx context.Context, host string) ([]string, error)
+	sourceFor func(addr string) net.IP // the local address that leads to addr, or nil
+}
 
 // chooseAdvertise returns the address to advertise if the node binds all of the machine's, or "" to
 // leave the choice to node.Open. Most servers have several addresses, if only one for each IP version.
+// chooseAdvertise then waits until a seed shows which address is right, or ctx ends.
 func chooseAdvertise(ctx context.Context, c node.Config) string {
 	host, _, err := net.SplitHostPort(c.Bind)
 	if err != nil || host != "" && !net.ParseIP(host).IsUnspecified() {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(ctx, advertiseLookupTimeout)
-	defer cancel()
-	sources, complete := sourceAddresses(ctx, settings.SeedAddresses(c.Join))
-	own, _ := net.InterfaceAddrs()
-	if ip := pickAddress(sources, complete, own); ip != nil {
+	m := machine{addresses: net.InterfaceAddrs, lookup: net.DefaultResolver.LookupHost, sourceFor: sourceFor}
+	if ip := m.awaitAddress(ctx, c); ip != nil {
 		return net.JoinHostPort(ip.String(), "0")
 	}
 	return ""
 }
 
-// sourceAddresses returns the local addresses from which the seeds are reached, and whether every
-// seed could be resolved.
-func sourceAddresses(ctx context.Context, seeds []string) (sources []net.IP, complete bool) {
-	complete = true
-	for _, seed := range seeds {
-		host, port, _ := net.SplitHostPort(seed)
-		ips, _ := net.DefaultResolver.LookupHost(ctx, host)
-		before := len(sources)
-		for _, ip := range ips {
-			if conn, err := net.Dial("udp", net.JoinHostPort(ip, port)); err == nil { // This sends nothing.
-				sources = append(sources, conn.LocalAddr().(*net.UDPAddr).IP)
-				conn.Close()
-			}
+// awaitAddress does not guess while seeds fail, because a node keeps its address until it stops.
+func (m machine) awaitAddress(ctx context.Context, c node.Config) net.IP {
+	log := cmp.Or(c.Logger, hclog.Default())
+	var warned time.Time
+	for pause := firstSeedPause; ; pause = min(2*pause, maxSeedPause) {
+		sources, err := m.sourceAddresses(ctx, c)
+		own, _ := m.addresses() // node.Open reports this error.
+		// A seed without a route may need an address that the machine has yet to get.
+		noChoice := countGlobal(own) == 1 && !errors.Is(err, errNoRoute)
+		if err == nil || noChoice || slices.ContainsFunc(sources, net.IP.IsGlobalUnicast) {
+			return pickAddress(sources, err == nil, own)
 		}
-		complete = complete && len(sources) > before
+		if time.Since(warned) >= seedWarningInterval {
+			warned = time.Now()
+			log.Warn("waiting for a seed to choose this node's address: set --advertise or Config.Advertise to start without a seed", "err", err)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return nil
+		}
 	}
-	return sources, complete
+}
+
+// sourceAddresses returns the local addresses from which the seeds are reached, and the errors of the
+// seeds that fail. It calls Discover only if Join leads to no other machine.
+func (m machine) sourceAddresses(ctx context.Context, c node.Config) ([]net.IP, error) {
+	sources, joinErr := m.sourcesFor(ctx, c.Join)
+	if c.Discover == nil || slices.ContainsFunc(sources, net.IP.IsGlobalUnicast) {
+		return sources, joinErr
+	}
+	ctx, cancel := context.WithTimeout(ctx, discoverTimeout)
+	defer cancel()
+	seeds, err := c.Discover(ctx)
+	if err == nil && len(seeds) == 0 {
+		err = errors.New("the answer is empty")
+	}
+	if err != nil {
+		return sources, errors.Join(joinErr, fmt.Errorf("discover seeds: %w", err))
+	}
+	discovered, err := m.sourcesFor(ctx, seeds)
+	return append(sources, discovered...), errors.Join(joinErr, err)
+}
+
+// sourcesFor resolves the seeds concurrently, so that a lookup that hangs hides no other seed.
+func (m machine) sourcesFor(ctx context.Context, lists []string) ([]net.IP, error) {
+	ctx, cancel := context.WithTimeout(ctx, seedLookupTimeout)
+	defer cancel()
+	seeds := slices.DeleteFunc(settings.SeedAddresses(lists), isMalformed) // node.Open reports those at once.
+	sources, errs := make([][]net.IP, len(seeds)), make([]error, len(seeds))
+	var lookups sync.WaitGroup
+	for i, seed := range seeds {
+		lookups.Go(func() { sources[i], errs[i] = m.sourcesForSeed(ctx, seed) }) // Stops when ctx ends.
+	}
+	lookups.Wait()
+	return slices.Concat(sources...), errors.Join(errs...)
+}
+
+func (m machine) sourcesForSeed(ctx context.Context, seed string) (sources []net.IP, _ error) {
+	host, port, _ := net.SplitHostPort(seed)
+	ips, err := m.lookup(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	for _, ip := range ips {
+		if source := m.sourceFor(net.JoinHostPort(ip, port)); source != nil {
+			sources = append(sources, source)
+		}
+	}
+	if len(sources) == 0 {
+		return nil, fmt.Errorf("%w %s at %v", errNoRoute, seed, ips)
+	}
+	return sources, nil
+}
+
+func isMalformed(seed string) bool {
+	_, port, _ := net.SplitHostPort(seed) // An error leaves the port empty.
+	number, err := strconv.ParseUint(port, 10, 16)
+	return err != nil || number == 0
+}
+
+func sourceFor(addr string) net.IP {
+	conn, err := net.Dial("udp", addr) // This sends nothing.
+	if err != nil {
+		return nil
+	}
+	defer conn.Close()
+	return conn.LocalAddr().(*net.UDPAddr).IP
+}
+
+func countGlobal(addrs []net.Addr) (count int) {
+	for _, a := range addrs {
+		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
+			count++
+		}
+	}
+	return count
 }
 
 // pickAddress prefers the way to another machine. It picks loopback only if all seeds are there,
