@@ -38,7 +38,7 @@ func recoveryMutants() []mutant {
 		to:   "if len(v.missing(id)) == 0 {",
 	}, {
 		name: "expelled-node-returns", pkg: "node/internal/cluster/peer",
-		testPkg: scenarios, run: "TestRecover_RefusesRemovedNodes", check: "a removed node runs",
+		testPkg: scenarios, run: "TestRestart_RemovedNodeAtNewAddress", check: "a removed node runs",
 		from: "c.Expelled(h.GetFrom())",
 		to:   "false",
 	}, {

@@ -25,17 +25,39 @@ func (c *outage) addVia(seeds ...int) int {
 // bootOutdated starts nodes that have missed a recovery, and checks that they stay out of the old group.
 func (c *outage) bootOutdated(nodes ...int) {
 	c.t.Helper()
-	const firstRecoveredTerm = 1_000_000_000
 	for _, i := range nodes {
 		c.Restart(i)
 	}
-	for began := time.Now(); time.Since(began) < 3*time.Second; time.Sleep(5 * time.Millisecond) {
-		for _, i := range nodes {
-			if term := c.Term(1, i); term > 0 && term < firstRecoveredTerm {
-				c.t.Fatalf("node %d runs a replica of the replaced group after %v", i, time.Since(began))
-			}
+	// A node reports its cluster once its replicas run. It must know of the recovery by then.
+	hasStarted := func(i int) bool {
+		status := c.Node(i).Status()
+		if status.Cluster != "" && len(status.Recovered) == 0 {
+			c.t.Fatalf("node %d runs a replica of the replaced group", i)
 		}
+		return status.Cluster != "" || status.Err != ""
 	}
+	starting := slices.Clone(nodes)
+	for began := time.Now(); len(starting) > 0; time.Sleep(time.Millisecond) {
+		if time.Since(began) > time.Second {
+			c.t.Fatalf("nodes %v are still starting, want them to run or to fail", starting)
+		}
+		starting = slices.DeleteFunc(starting, hasStarted)
+	}
+}
+
+// A removed node at a new address gets no notice, and stops because a member refuses its request.
+func TestRestart_RemovedNodeAtNewAddress(t *testing.T) {
+	run(t, 3, nil, func(t *testing.T, c *outage) {
+		time.Sleep(2 * time.Second)
+		c.kill(c.pair...)
+		c.recover(nil)
+		c.RestartAt(c.pair[0], "127.0.9.9:7946")
+		time.Sleep(time.Second)
+		if err := c.Node(c.pair[0]).Err(); !errors.Is(err, node.ErrRemoved) {
+			t.Errorf("a removed node runs: got %v, want ErrRemoved", err)
+		}
+		c.Kill(c.pair[0])
+	})
 }
 
 // Members that never met the removed nodes stop them before any replica runs, also after the members'
@@ -81,7 +103,7 @@ func TestRestart_UnknownNodesLeaveOldGroup(t *testing.T) {
 		c.Restart(c.survivor)
 		c.recover(nil)
 		for _, i := range unknown { // The two nodes hear from each other first.
-			c.Delay(i, c.survivor, 20*time.Millisecond, 0)
+			c.Delay(i, c.survivor, 10*time.Millisecond, 0)
 		}
 		c.bootOutdated(unknown...)
 		c.wantRecord("k")
