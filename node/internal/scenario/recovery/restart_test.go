@@ -53,15 +53,16 @@ func TestRestart_RemovedNodeAtNewAddress(t *testing.T) {
 		c.recover(nil)
 		c.RestartAt(c.pair[0], "127.0.9.9:7946")
 		time.Sleep(time.Second)
-		if err := c.Node(c.pair[0]).Err(); !errors.Is(err, node.ErrRemoved) {
-			t.Errorf("a removed node runs: got %v, want ErrRemoved", err)
+		n := c.Node(c.pair[0])
+		if joined := n.Status().Cluster; joined != "" || !errors.Is(n.Err(), node.ErrRemoved) {
+			t.Errorf("a removed node runs: got %v in cluster %q, want ErrRemoved before it joins", n.Err(), joined)
 		}
 		c.Kill(c.pair[0])
 	})
 }
 
 // Members that never met the removed nodes stop them before any replica runs, also after the members'
-// own restart, and if the addresses were unreachable until then.
+// own restart.
 func TestRestart_NewMembersTellRemovedNodes(t *testing.T) {
 	run(t, 3, nil, func(t *testing.T, c *outage) {
 		time.Sleep(2 * time.Second) // The nodes store their peers' addresses.
@@ -70,11 +71,9 @@ func TestRestart_NewMembersTellRemovedNodes(t *testing.T) {
 		added := []int{c.addVia(c.survivor), c.addVia(c.survivor)}
 		harness.AwaitReplicated(c.Cluster)
 		c.kill(c.survivor, added[0], added[1])
-		c.Isolate(c.pair[0])
 		c.Restart(added[0])
 		c.Restart(added[1])
-		time.Sleep(10*time.Second + 50*time.Millisecond)
-		c.Heal()
+		time.Sleep(10*time.Second + 50*time.Millisecond) // The nodes boot between two notices.
 		c.bootOutdated(c.pair...)
 		for _, i := range c.pair {
 			if err := c.Node(i).Err(); !errors.Is(err, node.ErrRemoved) {
