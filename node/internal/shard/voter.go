@@ -129,13 +129,19 @@ func (rep *Replica) ReadMembers(ctx context.Context, timeout time.Duration) (own
 	if err != nil || !rep.needsMembers() {
 		return m, err
 	}
+	rep.setMembers(m, committed)
+	return m, nil
+}
+
+// setMembers passes on a membership that was read after the replica had seen the index committed.
+func (rep *Replica) setMembers(m owner.Members, committed uint64) {
+	committed = max(committed, m.Change) // The read may include a later change.
 	var voter *wire.VoterState
 	if m.Voters[rep.ID] != "" {
 		voter = &wire.VoterState{
 			Shard: uint32(rep.local.ID), Replica: rep.ID, Change: m.Change, Voters: uint32(len(m.Voters)),
-			Members: slices.Sorted(maps.Keys(m.Voters)),
+			Members: slices.Sorted(maps.Keys(m.Voters)), Committed: committed,
 		}
 	}
 	rep.promises.SetMembers(voter, committed)
-	return m, nil
 }

@@ -36,7 +36,7 @@ type Renewal struct {
 
 	mu      sync.Mutex // guards the fields below
 	pending int        // nodes that have not answered; 0 once Done was called
-	replies []voterReply
+	replies []countedReply
 }
 
 type voterReply struct {
@@ -45,6 +45,13 @@ type voterReply struct {
 	log     *wire.ReplicaLog
 	answers []wire.RenewReply_Answer
 	grants  []*wire.GrantList // may include those of other renewals
+}
+
+// A countedReply is a reply with the results of its method promiser, which hold for all sessions.
+type countedReply struct {
+	voterReply
+	from   owner.Promiser
+	counts bool
 }
 
 // promiser returns the replica that has answered, unless its promises cannot count.
@@ -163,7 +170,8 @@ func (x *Renewal) count(reply voterReply) []wire.RenewReply_Answer {
 		return nil
 	}
 	x.pending--
-	x.replies = append(x.replies, reply)
+	from, counts := reply.promiser()
+	x.replies = append(x.replies, countedReply{reply, from, counts})
 	answers := make([]wire.RenewReply_Answer, len(x.Sessions))
 	for i := range answers {
 		answers[i] = x.answerLocked(i)
@@ -177,7 +185,7 @@ func (x *Renewal) count(reply voterReply) []wire.RenewReply_Answer {
 	if kept {
 		var nodes []string
 		for _, r := range x.replies {
-			if _, counts := r.promiser(); counts {
+			if r.counts {
 				nodes = append(nodes, r.node)
 			}
 		}
@@ -209,8 +217,8 @@ func (x *Renewal) answerLocked(session int) wire.RenewReply_Answer {
 		case wire.RenewReply_RECALLED:
 			refusal = answer
 		case wire.RenewReply_PROMISED:
-			if p, counts := r.promiser(); counts {
-				promisers = append(promisers, p)
+			if r.counts {
+				promisers = append(promisers, r.from)
 			}
 		}
 	}

@@ -46,21 +46,6 @@ func (m *replicaMove) awaitRemoval() {
 	m.Await("the removal", func() bool { return !harness.Inspect(m.Node(m.added)).IsVoter(1, leaving) })
 }
 
-// wantKeptWithout checks that the lock lasts while one voter is silent and no entry can commit.
-func (m *replicaMove) wantKeptWithout(t *testing.T, silent int) {
-	t.Helper()
-	m.Isolate(silent)
-	for _, from := range harness.Others(m.Cluster, m.holder) {
-		for _, to := range harness.Others(m.Cluster, m.holder, from) {
-			m.Drop(from, to)
-		}
-	}
-	time.Sleep(8 * sec)
-	if err := m.lock.Check(); err != nil {
-		t.Errorf("got %v, want the lock kept by promises", err)
-	}
-}
-
 // A voter's promises count although the voter has not read the new membership yet.
 func TestVoters_SplitMemberships(t *testing.T) {
 	runMove(t, func(t *testing.T, m *replicaMove) {
@@ -68,7 +53,8 @@ func TestVoters_SplitMemberships(t *testing.T) {
 		m.promote(t)
 		m.awaitRemoval()
 		time.Sleep(sec)
-		m.wantKeptWithout(t, m.owner)
+		m.Isolate(m.owner)
+		wantKeptByVoters(t, m.Cluster, m.lock)
 	})
 }
 
@@ -82,7 +68,8 @@ func TestVoters_OutsideLayout(t *testing.T) {
 		}
 		m.promote(t)
 		m.Heal()
-		m.wantKeptWithout(t, m.staying)
+		m.Isolate(m.staying)
+		wantKeptByVoters(t, m.Cluster, m.lock)
 		if !harness.Inspect(m.Node(m.added)).IsVoter(1, m.Node(m.leaving).ID()) {
 			t.Error("the replica was removed before the test could use it")
 		}
@@ -94,6 +81,7 @@ func TestVoters_SuccessiveChanges(t *testing.T) {
 	runMove(t, func(t *testing.T, m *replicaMove) {
 		m.promote(t)
 		m.awaitRemoval()
-		m.wantKeptWithout(t, m.leaving)
+		m.Isolate(m.leaving)
+		wantKeptByVoters(t, m.Cluster, m.lock)
 	})
 }

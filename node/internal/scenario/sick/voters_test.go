@@ -332,15 +332,17 @@ func TestVoters_Upgrade(t *testing.T) {
 	})
 }
 
-// wantKeptByVoters checks that a lock of node 3 is renewed while no entry can commit.
+// wantKeptByVoters checks that a lock of the last node is renewed while no entry can commit.
 func wantKeptByVoters(t *testing.T, c *nodetest.Cluster, lock node.Hold) {
 	t.Helper()
-	for i := range 3 {
-		c.Drop(i, (i+1)%3)
-		c.Drop((i+1)%3, i)
+	holder := c.Len() - 1
+	for i := range holder {
+		for k := range i {
+			c.Drop(i, k)
+		}
 	}
 	defer c.Heal()
-	time.Sleep(harness.Inspect(c.Node(3)).Sessions()[0].TTL + 2*sec)
+	time.Sleep(harness.Inspect(c.Node(holder)).Sessions()[0].TTL + 4*sec)
 	if err := lock.Check(); err != nil {
 		t.Errorf("got %v, want the lock kept by promises", err)
 	}

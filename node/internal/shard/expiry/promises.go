@@ -161,13 +161,9 @@ func (p *Promises) NeedsMembers(lastChange uint64) bool {
 	return p.enabled.Load() && lastChange > p.committed
 }
 
-// SetMembers records the replica's state in a membership that it read from a quorum, after it had
-// seen the index committed. The state is nil for a learner. SetMembers fills in its Committed.
+// SetMembers records the replica's state in a membership that it read from a quorum. That membership
+// includes all changes up to the index committed. The state is nil for a learner.
 func (p *Promises) SetMembers(voter *wire.VoterState, committed uint64) {
-	if voter != nil {
-		committed = max(committed, voter.GetChange()) // The read may include a later change.
-		voter.Committed = committed
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if committed <= p.committed { // A concurrent read has finished first.

@@ -57,15 +57,3 @@ func TestPromises_Renew_AfterStart(t *testing.T) {
 		t.Errorf("as a learner: got %v, want a log and no voter", got)
 	}
 }
-
-// A membership covers its own change, although the log's commit index was behind it before the read.
-func TestPromises_SetMembers_AheadOfCommitIndex(t *testing.T) {
-	p := NewPromises(env.NewVirtual(time.Now()))
-	p.SetMembers(&wire.VoterState{Change: 12}, 11)
-	if got := p.Renew(nil, &wire.ReplicaLog{PriorChange: 12}).GetVoters(); len(got) != 1 || got[0].GetCommitted() != 12 {
-		t.Errorf("with one later change: got %v, want a voter at index 12", got)
-	}
-	if got := p.Renew(nil, &wire.ReplicaLog{PriorChange: 13}).GetVoters(); got != nil {
-		t.Errorf("with two later changes: got %v, want no voter", got)
-	}
-}
