@@ -266,6 +266,9 @@ func (m *promiseModel) deliverRenewal() {
 	}
 }
 
+// moveCut lets renewals reach all but one of the first three nodes.
+func (m *promiseModel) moveCut() { m.unreached = 1 << m.rng.IntN(3) }
+
 func (m *promiseModel) countPromises() {
 	r := &m.renewals[m.rng.IntN(2)]
 	if Kept(r.promisers) {
@@ -410,6 +413,13 @@ func walkPromises(rules promiseRules, seed uint64) (expired, trusted bool) {
 		add([]int{1, 8}, m.recall, m.apply)
 	}
 	add([]int{0, 3, 12}, m.replicate, m.readMembers)
+	// Three voters fall silent in turn while one question is open, although a majority always promises.
+	if seed%32 == 10 {
+		m.unreached, m.unasked, steps = 0b001, 0, nil
+		add([]int{1}, m.ask, m.moveCut)
+		add([]int{8, 16}, m.renew, m.tick, m.deliverQuestion, m.decide)
+		add([]int{48}, m.deliverRenewal, m.countPromises)
+	}
 	for range 1000 {
 		steps[m.rng.IntN(len(steps))]()
 		if m.unsafe() {
