@@ -18,6 +18,9 @@ const (
 	// After these times, entries that were not written, or not acknowledged, count as lost.
 	unsentFor  = 3 * time.Second
 	unackedFor = 10 * time.Second
+	// repeatAfter is how long entries still count although dragonboat wants to send them again. While it
+	// probes a replica, it wants that at every heartbeat response, even if the replica is only slow.
+	repeatAfter = 500 * time.Millisecond
 )
 
 // A Window is the flow control for replicas that catch up from a leader's log.
@@ -35,8 +38,23 @@ type Window struct {
 // A flight is a range of entries that was read from the log to be sent.
 type flight struct {
 	shard, first, last, bytes uint64
-	to                        uint64 // the receiving replica; 0 until the message is written
-	expires                   time.Time
+	to                        uint64    // the receiving replica; 0 until the message is written
+	since                     time.Time // when the entries were read, and then when they were written
+}
+
+func (f flight) expired() bool {
+	if f.to == 0 {
+		return time.Since(f.since) > unsentFor
+	}
+	return time.Since(f.since) > unackedFor
+}
+
+// replacedBy reports whether dragonboat has gone back to entries of the flight to make the message m.
+// That message is empty if the flight has left no room. The replica would accept it, so no rejection
+// would ever reveal that the flight was lost.
+func (f flight) replacedBy(m *pb.Message) bool {
+	sameReplica := f.shard == m.ShardID && f.to == m.To
+	return sameReplica && m.LogIndex < f.last && time.Since(f.since) >= repeatAfter
 }
 
 // Room returns how many bytes of the shard's log may be read for sending. Unless that is zero, one
@@ -44,8 +62,7 @@ type flight struct {
 func (w *Window) Room(shard uint64) uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	now := time.Now()
-	w.endLocked(func(f flight) bool { return now.After(f.expires) })
+	w.endLocked(flight.expired)
 	used, least := uint64(0), uint64(trickleBytes)
 	for _, f := range w.flights {
 		used += f.bytes
@@ -65,20 +82,24 @@ func (w *Window) Take(shard uint64, entries []pb.Entry) {
 	defer w.mu.Unlock()
 	w.flights = append(w.flights, flight{
 		shard: shard, first: entries[0].Index, last: entries[len(entries)-1].Index,
-		bytes: pb.GetEntrySliceSize(entries), expires: time.Now().Add(unsentFor),
+		bytes: pb.GetEntrySliceSize(entries), since: time.Now(),
 	})
 	w.busy.Store(true)
 }
 
-// sending learns the receivers of flights from messages that are about to be written. It reports
-// the receivers of large flights to bulk.
+// sending learns the receivers of flights from messages that are about to be written, and ends the
+// flights that those messages replace. It reports the receivers of large flights to bulk.
 func (w *Window) sending(messages []pb.Message, bulk func(shard, replica uint64)) {
 	w.each(messages, func(m *pb.Message) {
-		if m.Type != pb.Replicate || len(m.Entries) == 0 {
+		if m.Type != pb.Replicate {
+			return
+		}
+		w.endLocked(func(f flight) bool { return f.replacedBy(m) })
+		if len(m.Entries) == 0 {
 			return
 		}
 		if i := slices.IndexFunc(w.flights, func(f flight) bool { return f.shard == m.ShardID && f.to == 0 && f.first == m.LogIndex+1 }); i >= 0 {
-			w.flights[i].to, w.flights[i].expires = m.To, time.Now().Add(unackedFor)
+			w.flights[i].to, w.flights[i].since = m.To, time.Now()
 			if w.flights[i].bytes >= largeFrameBytes {
 				bulk(m.ShardID, m.To)
 			}

@@ -17,6 +17,12 @@ func TestWindow(t *testing.T) {
 			w.received([]pb.Message{{Type: pb.ReplicateResp, ShardID: shard, From: from, LogIndex: index, Reject: reject}})
 		}
 	}
+	send := func(after time.Duration, to, index uint64) func(*Window) {
+		return func(w *Window) {
+			time.Sleep(after)
+			w.sending([]pb.Message{{Type: pb.Replicate, ShardID: 1, To: to, LogIndex: index}}, nil)
+		}
+	}
 	for name, c := range map[string]struct {
 		event func(*Window)
 		frees bool
@@ -28,6 +34,11 @@ func TestWindow(t *testing.T) {
 		"Rejected":               {answer(1, 2, 10, true), true},
 		"EarlierMessageRejected": {answer(1, 2, 9, true), false},
 		"ConnectionLost":         {func(w *Window) { w.dropped([]pb.Message{{Type: pb.Heartbeat, ShardID: 1, To: 2}}) }, true},
+		"Repeated":               {send(repeatAfter, 2, 10), true},
+		"RepeatedInPart":         {send(repeatAfter, 2, 11), true},
+		"RepeatedAtOnce":         {send(repeatAfter-1, 2, 10), false},
+		"SentToAnother":          {send(repeatAfter, 3, 10), false},
+		"Continued":              {send(repeatAfter, 2, 12), false},
 		"Slow":                   {func(*Window) { time.Sleep(unackedFor) }, false},
 		"NeverAnswered":          {func(*Window) { time.Sleep(unackedFor + 1) }, true},
 	} {
