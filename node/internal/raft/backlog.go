@@ -36,6 +36,10 @@ func (h *Host) sourceFor(shard, next uint64) catchUpSource {
 	if s == nil || h.c.StateBytes == nil {
 		return fromLog
 	}
+	// Measuring the backlog may read far more than the part that is sent, and delays all shards of the worker.
+	if s.choice.justChoseLog(next) {
+		return fromLog
+	}
 	if next > s.longFrom.Load() {
 		if h.c.Log.BytesFrom(shard, s.id.ID, next, shortBacklog) < shortBacklog {
 			return fromLog
@@ -74,6 +78,13 @@ func (h *Host) prepareSource(ctx context.Context, s *sender, next uint64) catchU
 // smaller one. Pebble's estimates would not do: they omit recent writes, include deleted data, and
 // depend on compression.
 func (h *Host) stateIsSmaller(ctx context.Context, id Replica, next uint64) bool {
+	// A node that returns lags in all its shards, and their comparisons together would take every processor.
+	// A comparison waits only briefly, because writes may need its replica.
+	patience, cancel := context.WithTimeout(ctx, h.c.Election())
+	defer cancel()
+	if h.comparing.Lock(patience) == nil {
+		defer h.comparing.Unlock()
+	}
 	for limit := uint64(2 * shortBacklog); ; limit *= 4 {
 		backlog := h.c.Log.BytesFrom(id.Shard, id.ID, next, limit)
 		state, err := h.c.StateBytes(ctx, id.Shard, backlog)

@@ -47,7 +47,15 @@ func (l meteredLog) Create(config.NodeHostConfig, config.LogDBCallback, []string
 // IterateEntries is that of the log, except that a read for sending may return fewer entries or
 // none. Dragonboat then sends a shorter or an empty message, and reads again at the next response.
 // Only such reads have the limit bytesToSend.
+//
+// Before each message, even an empty one, dragonboat reads the preceding entry only for its term. Only
+// such reads have the limit 0. Among large entries, each would load megabytes from the database.
 func (l meteredLog) IterateEntries(ents []pb.Entry, size, shard, replica, low, high, maxSize uint64) ([]pb.Entry, uint64, error) {
+	if maxSize == 0 && high == low+1 {
+		if term := l.CachedTerm(shard, replica, low); term != 0 {
+			return append(ents, pb.Entry{Index: low, Term: term}), size, nil
+		}
+	}
 	if maxSize != bytesToSend {
 		return l.Log.IterateEntries(ents, size, shard, replica, low, high, maxSize)
 	}

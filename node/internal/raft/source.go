@@ -54,6 +54,14 @@ type sourceChoice struct {
 	logUntil time.Time
 }
 
+// justChoseLog reports whether the log was chosen within the last election timeout, for a replica that
+// needed next or an earlier index. Unlike choose, it does not prolong that decision.
+func (c *sourceChoice) justChoseLog(next uint64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return next >= c.logFrom && time.Until(c.logUntil) > (logElections-1)*c.election()
+}
+
 // choose returns the source for a replica that needs the entries from next on.
 func (c *sourceChoice) choose(next uint64) catchUpSource {
 	c.mu.Lock()

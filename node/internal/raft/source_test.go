@@ -57,3 +57,24 @@ func TestSourceChoice(t *testing.T) {
 		})
 	}
 }
+
+// A decision for the log spares the measuring of backlogs for one election timeout, and only for the
+// replicas that it covers.
+func TestSourceChoice_JustChoseLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &sourceChoice{election: func() time.Duration { return time.Second }}
+		check := func(when string, next uint64, want bool) {
+			if got := c.justChoseLog(next); got != want {
+				t.Errorf("%s: got %v for entry %d, want %v", when, got, next, want)
+			}
+		}
+		c.choose(100)
+		check("during the comparison", 100, false)
+		c.decide(100, fromLog)
+		time.Sleep(time.Second / 2)
+		check("after the decision", 100, true)
+		check("after the decision", 99, false)
+		time.Sleep(time.Second / 2)
+		check("an election timeout later", 100, false)
+	})
+}

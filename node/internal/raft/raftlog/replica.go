@@ -38,6 +38,9 @@ type logState struct {
 	removed       uint64   // that replica
 
 	committedAlone uint64 // see Log.CommittedAlone
+
+	// All entries from lastTermFrom on have the term lastTerm, which is 0 until an entry is saved.
+	lastTerm, lastTermFrom uint64
 }
 
 // committed returns the commit index that survives a crash once h is durable.
