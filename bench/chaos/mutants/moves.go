@@ -1,8 +1,9 @@
 package main
 
-// moveMutants make the cost of a move depend on the age of the cluster.
+// moveMutants make the cost of a move depend on the age or the size of the cluster.
 func moveMutants() []mutant {
 	const host, placement = "node/internal/raft", "node/internal/scenario/placement"
+	const router = "node/internal/client/router"
 	return []mutant{{
 		name: "new-replica-replays-the-log", pkg: host, testPkg: placement, run: "TestMove_LongLogs", check: "the stop took",
 		from: "s.snapshot.Load() < next",
@@ -11,6 +12,18 @@ func moveMutants() []mutant {
 		name: "heartbeats-pace-the-log", pkg: host + "/raftnet", testPkg: placement, run: "TestCatchUp_SendsWhatIsSmaller", check: "want at most",
 		from: "len(w.flights) < before && !m.Reject",
 		to:   "before < 0",
+	}, {
+		name: "lost-entries-fill-the-window", pkg: host + "/raftnet", testPkg: host + "/raftnet", run: "TestWindow", check: "Repeated:",
+		from: "return f.replacedBy(m)",
+		to:   "return false",
+	}, {
+		name: "cached-term-covers-older-entries", pkg: host + "/raftlog", testPkg: host + "/raftlog", run: "TestLog_CachedTerm", check: "got the terms",
+		from: "max(h.first, h.lastTermFrom)",
+		to:   "h.first",
+	}, {
+		name: "slow-owner-starts-searches", pkg: router, testPkg: router, run: "TestRouter_FindOwner_SlowOwner", check: "requests and relay true",
+		from: "t.LargeCluster && r.peers.Replied(",
+		to:   "false && r.peers.Replied(",
 	}, {
 		name: "erased-replica-leaves-files", pkg: host, testPkg: host, run: "TestHost_Erase_RemovesDirectory", check: "want only the directory",
 		from: "return h.dropDir(Replica{shard, replica})",

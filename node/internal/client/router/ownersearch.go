@@ -61,7 +61,10 @@ func (r *Router) findOwner(longest pathLength) {
 	urgent := longest == oneRelay || r.releasing.Load() > 0 // Other nodes are waiting for this node.
 	tooSoon := now-time.Duration(s.beganAt.Load()) < timing.SearchWave || !urgent && int64(now) < s.pausedUntil.Load()
 	pointless := r.via.Load() != nil || r.Local.Serving() != nil || len(r.Local.Replicas()) < 2
-	if tooSoon || pointless || !s.running.CompareAndSwap(false, true) {
+	if tooSoon || pointless || r.ownerIsOnlySlow() {
+		return
+	}
+	if !s.running.CompareAndSwap(false, true) {
 		return
 	}
 	s.beganAt.Store(int64(now))
@@ -80,6 +83,13 @@ func (r *Router) findOwner(longest pathLength) {
 	})
 }
 
+// ownerIsOnlySlow reports whether the cluster is large, and the likely owner still answers this node's
+// renewals. No relay would be faster then, and the searches of all nodes would add to the owner's load.
+func (r *Router) ownerIsOnlySlow() bool {
+	t := r.rt.Timing()
+	return t.LargeCluster && r.peers.Replied(r.Likely(), wire.MethodRenew, t.SessionTTL*2/5)
+}
+
 // searchOwner asks the likely owner, and then the other replicas in waves with ever longer paths. It
 // directs calls to the shortest path that works.
 func (r *Router) searchOwner(longest pathLength) {
@@ -93,7 +103,8 @@ func (r *Router) searchOwner(longest pathLength) {
 	probes := make(chan pathProbe, 3*len(candidates))
 	ask := func(node string, length pathLength, after time.Duration) {
 		asking.Go(func() { // Stops when answered or when ctx ends.
-			if length <= longest && syncx.Sleep(unasked, after) && r.Likely() == candidates[0] {
+			due := length <= longest && syncx.Sleep(unasked, after)
+			if due && r.Likely() == candidates[0] && !r.ownerIsOnlySlow() {
 				probes <- r.probePath(ctx, node, length)
 			}
 		})
