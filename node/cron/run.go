@@ -78,7 +78,7 @@ func newRunner(n *node.Node, name string, s Schedule, o *Options, fn func(contex
 	}
 	r.opts.Logger = r.opts.Logger.With("schedule", name)
 	r.clocks = &clocks{node: n, store: r.store, now: r.opts.now, log: r.opts.Logger, schedule: r.describe()}
-	r.keeper = &definitions.Keeper{Node: n, Shard: r.store.shard, Key: r.store.prefix + stateKey}
+	r.keeper = &definitions.Keeper{Node: n, Shard: r.store.shard, Key: r.store.prefix + stateKey, Precedes: lacksProgress}
 	return r, err
 }
 

@@ -155,6 +155,18 @@ func (s store) create(ctx context.Context, st *state) error {
 	return err
 }
 
+// lacksProgress reports whether the state stored would repeat due times that the state known has passed.
+// After a recovery, a node that missed those runs may have stored the schedule first. A state with an
+// operator's command stands, because replacing it would undo the command.
+func lacksProgress(stored, known []byte) bool {
+	var before, after state
+	if decode(stateKey, stored, &before) != nil || decode(stateKey, known, &after) != nil {
+		return false
+	}
+	hasCommand := before.Paused && !after.Paused || latest(before.Marked, before.Trigger).After(after.Cursor)
+	return before.Start.Equal(after.Start) && before.Cursor.Before(after.Cursor) && !hasCommand
+}
+
 // update changes the state atomically. change may be called several times.
 func (s store) update(ctx context.Context, change func(*state) error) error {
 	key := s.prefix + stateKey

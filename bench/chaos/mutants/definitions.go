@@ -24,6 +24,11 @@ func definitionMutants() []mutant {
 		from: "gone || m.ID == n.ID()",
 		to:   `gone || m.ID != ""`,
 	}, {
+		name: "outdated-schedule-stands", pkg: "node/cron",
+		testPkg: scenarios, run: "TestRecover_ScheduleKeepsLatestProgress", check: "completed twice",
+		from: "Precedes: lacksProgress",
+		to:   "Precedes: nil",
+	}, {
 		name: "keeper-undoes-deletion", pkg: definitions,
 		testPkg: scenarios, run: "TestRecover_KeeperRespectsChanges", check: "deleted later",
 		from: "newest.Type != node.EventDelete",

@@ -14,8 +14,9 @@ import (
 const (
 	// recallTopic is the topic of Node.Ask that makes a node restore a definition. The question is the key.
 	recallTopic = "oarlock/definitions/recall"
-	// recallTimeout is how long a member may take for that.
-	recallTimeout = 3 * time.Second
+	// recallTimeout is how long a member may take for that. The member may first spend seconds on the lost
+	// replicas, and giving up too early can create a second pool, which ends the member's pool.
+	recallTimeout = 10 * time.Second
 	// maxRecalls is how many members are asked at the same time.
 	maxRecalls = 64
 )

@@ -120,7 +120,7 @@ func (g *generation) lacks(token, previous fsm.Token) bool {
 	case g.token >= token:
 		return false
 	case previous == 0:
-		return token.Era() > 0 // The cluster is restored from a backup.
+		return token.Era() > 0 // The shard has a base, so it may replace an earlier shard.
 	}
 	return g.token != previous || g.missing > 0
 }
