@@ -19,22 +19,22 @@ const (
 // again. The zero value is ready.
 type inbox struct {
 	mu             sync.Mutex // guards the fields below
-	admitted       *arrival
-	first, retries []*arrival // waiting, oldest first
-	overtakes      int        // first attempts that have passed a waiting retry since a retry was admitted
-	retryDue       time.Time  // before this time, no retry goes before a first attempt
+	admitted       *inboxSlot
+	first, retries []*inboxSlot // waiting, oldest first
+	overtakes      int          // first attempts that have passed a waiting retry since a retry was admitted
+	retryDue       time.Time    // before this time, no retry goes before a first attempt
 }
 
-// An arrival is one message's place in an inbox.
-type arrival struct {
+// An inboxSlot is one message's place in an inbox.
+type inboxSlot struct {
 	retry      bool
 	ready      chan struct{} // closed at the admission
 	admittedAt time.Time
 }
 
 // enter queues a message. The caller must call leave, whether or not the message was admitted.
-func (b *inbox) enter(retry bool) *arrival {
-	a := &arrival{retry: retry, ready: make(chan struct{})}
+func (b *inbox) enter(retry bool) *inboxSlot {
+	a := &inboxSlot{retry: retry, ready: make(chan struct{})}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	waiting := b.waitingLocked(retry)
@@ -44,7 +44,7 @@ func (b *inbox) enter(retry bool) *arrival {
 }
 
 // leave ends a message's admission or its wait. It ignores nil.
-func (b *inbox) leave(a *arrival) {
+func (b *inbox) leave(a *inboxSlot) {
 	if a == nil {
 		return
 	}
@@ -52,7 +52,7 @@ func (b *inbox) leave(a *arrival) {
 	defer b.mu.Unlock()
 	if a != b.admitted {
 		waiting := b.waitingLocked(a.retry)
-		*waiting = slices.DeleteFunc(*waiting, func(other *arrival) bool { return other == a })
+		*waiting = slices.DeleteFunc(*waiting, func(other *inboxSlot) bool { return other == a })
 		return
 	}
 	if a.retry {
@@ -79,7 +79,7 @@ func (b *inbox) admitLocked() {
 	close(b.admitted.ready)
 }
 
-func (b *inbox) waitingLocked(retry bool) *[]*arrival {
+func (b *inbox) waitingLocked(retry bool) *[]*inboxSlot {
 	if retry {
 		return &b.retries
 	}

@@ -21,8 +21,8 @@ type reception struct {
 	completed []bool
 	// first is the activation of the first message. The later messages must use it too, so that they
 	// fail if that message does.
-	first   *activation
-	arrival *arrival // of the current message in the inbox
+	first *activation
+	slot  *inboxSlot // of the current message in the inbox
 }
 
 // receive answers a delivery.
@@ -85,7 +85,7 @@ func (r *reception) run() (int, error) {
 // runHandlers returns how many handlers have succeeded, and the write of the last of them. It stops at the
 // first failure, and leaves most of the attempt's time to the last handler that it starts.
 func (r *reception) runHandlers() (done int, last *batch, _ error) {
-	defer func() { r.cell.inbox.leave(r.arrival) }()
+	defer func() { r.cell.inbox.leave(r.slot) }()
 	for enough := timeLeft(r.ctx) / 10 * 9; done < len(r.messages); done++ {
 		if done > 0 && (timeLeft(r.ctx) < enough || r.t.steady.Err() != nil) {
 			break
@@ -113,16 +113,16 @@ func (r *reception) runOne(i int) (*batch, error) {
 // of its time.
 func (r *reception) awaitOtherMessages(m *pb.Message) error {
 	// The previous message leaves only now. Otherwise a retry would run between any two messages.
-	previous := r.arrival
-	r.arrival = r.cell.inbox.enter(m.Failures > 0)
+	previous := r.slot
+	r.slot = r.cell.inbox.enter(m.Failures > 0)
 	r.cell.inbox.leave(previous)
 	select {
-	case <-r.arrival.ready:
+	case <-r.slot.ready:
 		return nil
 	default:
 	}
 	select {
-	case <-r.arrival.ready:
+	case <-r.slot.ready:
 		return nil
 	case <-r.t.draining:
 		return errMoving
