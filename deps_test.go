@@ -58,7 +58,7 @@ func goList(t *testing.T, args ...string) []listed {
 
 // TestLayers checks the import rules for the code and the tests of every package.
 func TestLayers(t *testing.T) {
-	for _, p := range goList(t, "-e", "-json=ImportPath,Imports,TestImports,XTestImports", "./...") {
+	for _, p := range goList(t, "-e", "-tags=integration", "-json=ImportPath,Imports,TestImports,XTestImports", "./...") {
 		from := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
 		for _, to := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
 			if why := forbidden(from, to); why != "" {

@@ -1,3 +1,5 @@
+//go:build integration
+
 package oarlock_test
 
 import (
@@ -73,7 +75,7 @@ func (c typeChecker) check(t *testing.T, goos, goarch, service string) {
 		linked[p.ImportPath] = !p.Standard
 	}
 	done := map[string]*types.Package{"unsafe": types.Unsafe}
-	for _, p := range listFor(t, goos, goarch, "-test", "./...") { // dependencies come first
+	for _, p := range listFor(t, goos, goarch, "-test", "-tags=integration", "./...") { // dependencies come first
 		if p.Error != nil {
 			t.Errorf("%s: %s", p.ImportPath, p.Error.Err)
 		}

@@ -1,3 +1,5 @@
+//go:build integration
+
 package call_test
 
 import (

@@ -1,4 +1,4 @@
-//go:build !race
+//go:build integration && !race
 
 // One client writes over 100 MiB, which is slow enough without the race detector.
 
