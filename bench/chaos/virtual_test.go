@@ -76,7 +76,7 @@ func explain(t *testing.T, seed uint64, h history.Events) {
 		t.Error(err)
 	}
 	t.Errorf("seed %d failed. Goroutines are scheduled differently each time, so run it repeatedly:\n"+
-		"OARLOCK_SEEDS=%[1]d go test -count=20 -failfast -run %[2]s ./bench/chaos", seed, t.Name())
+		"OARLOCK_SEEDS=%[1]d go test -tags integration -count=20 -failfast -run %[2]s ./bench/chaos", seed, t.Name())
 }
 
 // runVirtual runs the seed's schedule on three to five nodes. If change is not nil, it can modify
