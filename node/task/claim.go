@@ -55,7 +55,7 @@ func (w *worker) claim(ctx context.Context, m *incomingMove) {
 		_ = syncx.Await(waiting, m.claimed.Done())
 		stop()
 	})
-	if w.incoming.reserving.acquire(waiting) != nil {
+	if w.awaitHolder(waiting, m.key) != nil || w.incoming.reserving.acquire(waiting) != nil {
 		return
 	}
 	defer w.incoming.reserving.release()
@@ -69,6 +69,21 @@ func (w *worker) claim(ctx context.Context, m *incomingMove) {
 	// all stop, and then queue for a place.
 	if !w.nodeTasks.IsPaused(w.name, m.key) {
 		syncx.SleepOrWake(ctx, m.reservation.settled.Done(), w.n.DrainTimeout())
+	}
+}
+
+// awaitHolder waits until this node follows the shard of a key. A move that cannot be claimed would
+// otherwise keep the moves of other shards from their places.
+func (w *worker) awaitHolder(ctx context.Context, key string) error {
+	defer w.stalls.claim.begin(ctx)()
+	for {
+		changed := w.holdersChanged.Next()
+		if w.holderOf(key) != nil {
+			return nil
+		}
+		if err := syncx.Await(ctx, changed); err != nil {
+			return err
+		}
 	}
 }
 

@@ -113,6 +113,7 @@ func openLocal(n *node.Node, name string) *localSet {
 		_, _ = n.Answer(definitionTopic+name, s.lendDefinition)
 		s.rt.Tasks.Go(s.followPlacement) // Stops with the node.
 		s.rt.Tasks.Go(s.followHolders)   // Stops with the node.
+		s.rt.Tasks.Go(s.watchUnattended) // Stops with the node.
 		s.opened.Fire()
 	})
 	return s

@@ -14,7 +14,7 @@ import (
 // stop slowly, and must not keep other tasks from starting meanwhile.
 const reserveTime = time.Second
 
-// A startClass says why a task needs a place to start. Earlier classes go first.
+// A startClass says why a task needs a place to start.
 type startClass int
 
 const (
@@ -27,13 +27,15 @@ const (
 	startClasses
 )
 
-// A startQueue is the semaphore of Options.MaxStarting. It serves its waiters by class, and in order
-// within a class. A nil startQueue admits everything.
+// A startQueue is the semaphore of Options.MaxStarting. First attempts go first. Moves and retries take
+// turns, so that neither many moves nor many failing keys starve the other class. Each class is served
+// in order. A nil startQueue admits everything.
 type startQueue struct {
 	stall *stall
 
 	mu      sync.Mutex // guards the fields below
 	free    int
+	last    startClass // of the latest move or retry that got a place
 	waiters [startClasses]list.List // of chan struct{}, which is closed to pass a place on
 }
 
@@ -78,13 +80,28 @@ func (q *startQueue) release() {
 }
 
 func (q *startQueue) grantLocked() {
-	for class := range startClasses {
+	for q.free > 0 {
+		class := q.nextClassLocked()
 		waiters := &q.waiters[class]
-		for q.free > 0 && waiters.Len() > 0 {
-			q.free--
-			close(waiters.Remove(waiters.Front()).(chan struct{}))
+		if waiters.Len() == 0 {
+			return
 		}
+		if class != firstAttempt {
+			q.last = class
+		}
+		q.free--
+		close(waiters.Remove(waiters.Front()).(chan struct{}))
 	}
+}
+
+func (q *startQueue) nextClassLocked() startClass {
+	switch {
+	case q.waiters[firstAttempt].Len() > 0:
+		return firstAttempt
+	case q.waiters[plannedMove].Len() == 0, q.last == plannedMove && q.waiters[retryAttempt].Len() > 0:
+		return retryAttempt
+	}
+	return plannedMove
 }
 
 // A reservation passes a place from a planned move to the key's first run on this node.
