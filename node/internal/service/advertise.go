@@ -15,6 +15,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/service/settings"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 )
 
 const (
@@ -55,6 +56,10 @@ func (m machine) awaitAddress(ctx context.Context, c node.Config) net.IP {
 	var warned time.Time
 	for pause := firstSeedPause; ; pause = min(2*pause, maxSeedPause) {
 		sources, err := m.sourceAddresses(ctx, c)
+		if err != nil && c.Dir != "" { // A member rejoins through its last known peers if the seeds are gone.
+			toPeers, _ := m.sourcesFor(ctx, datadir.PeerAddresses(c.Dir))
+			sources = append(sources, toPeers...)
+		}
 		own, _ := m.addresses() // node.Open reports this error.
 		// A seed without a route may need an address that the machine has yet to get.
 		noChoice := countGlobal(own) == 1 && !errors.Is(err, errNoRoute)

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/oarlock/oarlock/membership"
 )
 
@@ -72,6 +74,13 @@ func LoadAddresses(d *Dir) (*AddressBook, error) {
 		a.peers[id] = file.Peers[id]
 	}
 	return a, nil
+}
+
+// PeerAddresses returns the sorted addresses of the peers that a directory remembers. It neither locks
+// nor changes the directory.
+func PeerAddresses(dir string) []string {
+	book, _ := LoadAddresses(&Dir{fs: vfs.Default, dir: dir}) // The node reports this error when it opens.
+	return slices.Sorted(maps.Values(book.Peers()))
 }
 
 // Previous returns the address of this node's previous process, or "" if it is unknown.
