@@ -35,7 +35,7 @@ type startQueue struct {
 
 	mu      sync.Mutex // guards the fields below
 	free    int
-	last    startClass // of the latest move or retry that got a place
+	last    startClass              // of the latest move or retry that got a place
 	waiters [startClasses]list.List // of chan struct{}, which is closed to pass a place on
 }
 
