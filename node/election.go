@@ -118,13 +118,14 @@ func (s *Shard) Lead(ctx context.Context, name string, fn func(context.Context, 
 }
 
 func (s *Shard) lead(ctx context.Context, name string, fn func(context.Context, *Leadership) error) error {
+	background := base.InBackground(ctx) // A follower may wait for weeks, which is too long for a span.
 	for pause := base.CallbackBackoff(0); ; {
 		began := time.Now()
-		l, err := s.Campaign(ctx, name, nil)
+		l, err := s.Campaign(background, name, nil)
 		switch {
 		case ctx.Err() != nil:
 			if err == nil {
-				l.inner().Release(ctx)
+				l.inner().Release(background)
 			}
 			return context.Cause(ctx)
 		case s.isPermanentError(err):
@@ -161,11 +162,11 @@ func (s *Shard) isPermanentError(err error) bool {
 // given up before fn returned.
 func (l *Leadership) run(ctx context.Context, callbacks *session.Callbacks, fn func(context.Context, *Leadership) error) (lost bool, err error) {
 	if !callbacks.Enter(l.inner()) {
-		l.inner().Release(ctx)
+		l.inner().Release(base.InBackground(ctx))
 		return false, ErrClosed
 	}
 	defer callbacks.Leave(l.inner())
-	defer l.inner().Release(ctx)
+	defer l.inner().Release(base.InBackground(ctx))
 	err = fn(l.Context(ctx), l)
 	return l.hold().CheckStrict() != nil, err
 }

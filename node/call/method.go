@@ -90,7 +90,9 @@ func (m Method[Req, Resp]) adapt(t *call.Target, fn func(context.Context, string
 		err = errNoReturn
 		defer span.End(&err)
 		result, err := fn(ctx, q.Key, request)
-		if err != nil {
+		if encoded, ok := err.(call.EncodedError); ok {
+			err = encoded.Err
+		} else if err != nil {
 			encodeError(err, m.Errors, reply)
 			return
 		}

@@ -33,7 +33,11 @@ func (s *server) handle(ctx context.Context, key string, body []byte) ([]byte, e
 		op.count(reply.Status)
 	}
 	// The entity's record may share the reply, so the flag is set on a copy.
-	return (&pb.Reply{Status: reply.Status, Body: reply.Body, Matches: reply.Matches, Codes: reply.Codes, Ran: reply.Ran, Uncertain: q.Uncertain}).MarshalVT()
+	result, err := (&pb.Reply{Status: reply.Status, Body: reply.Body, Matches: reply.Matches, Codes: reply.Codes, Ran: reply.Ran, Uncertain: q.Uncertain}).MarshalVT()
+	if err != nil || reply.Status == pb.Reply_OK || reply.Status == pb.Reply_RETRY { // Retries are routine in a handover.
+		return result, err
+	}
+	return result, delivery.EncodedError{Err: errors.New(string(reply.Body))}
 }
 
 // operation returns nil if this node has not defined the operation.
