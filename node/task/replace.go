@@ -16,6 +16,11 @@ import (
 // different lists can leave a mixture until the next call, so call Replace on one node at a time, as
 // [Set.Sync] does.
 func (s *Set[T]) Replace(ctx context.Context, tasks map[string]T) error {
+	return s.replace(ctx, tasks, encode[T])
+}
+
+// replace leaves out each key for which dataOf returns nil.
+func (s *Set[T]) replace(ctx context.Context, tasks map[string]T, dataOf func(key string, value T) ([]byte, error)) error {
 	l := s.local
 	if err := l.awaitOpen(ctx); err != nil {
 		return fmt.Errorf("replace task set %q: %w", l.name, err)
@@ -25,11 +30,13 @@ func (s *Set[T]) Replace(ctx context.Context, tasks map[string]T) error {
 		byShard[i] = map[string][]byte{}
 	}
 	for key, value := range tasks {
-		data, err := encode(key, value)
+		data, err := dataOf(key, value)
 		if err != nil {
 			return l.keyError("replace", key, err)
 		}
-		byShard[l.n.Shard(key).ID()-1][key] = data
+		if data != nil {
+			byShard[l.n.Shard(key).ID()-1][key] = data
+		}
 	}
 	errs := make([]error, l.shards)
 	var replacing sync.WaitGroup

@@ -9,6 +9,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/taskstore"
 )
 
 // minListTimeout is the least time that the function of Sync gets. Without a limit, a query on a dead
@@ -18,7 +19,8 @@ const minListTimeout = time.Minute
 // Sync keeps the set equal to the result of list, for keys that are kept elsewhere, such as in a
 // database. Call Sync on every node. One node at a time calls list, passes the result to [Set.Replace],
 // and repeats that after each interval. An empty result deletes all tasks, and each round undoes
-// [Set.Put] and [Set.Delete]. Pauses remain.
+// [Set.Put] and [Set.Delete]. Pauses remain. Unlike Replace, Sync logs and skips an entry that Put would
+// refuse, so one bad row holds up no other key. An existing task with that key keeps its value.
 //
 // If list fails, the set stays as it is. Sync logs each failed round, and lets the next node try. The
 // context of list ends after a minute or the interval, whichever is longer. A node that freezes in the
@@ -57,5 +59,27 @@ func (s *Set[T]) syncOnce(ctx context.Context, leader node.Hold, timeout time.Du
 	if err := leader.Check(); err != nil {
 		return err
 	}
-	return s.Replace(ctx, tasks)
+	return s.replaceValid(ctx, tasks)
+}
+
+// replaceValid is like Replace, but leaves the keys of invalid entries as they are.
+func (s *Set[T]) replaceValid(ctx context.Context, tasks map[string]T) error {
+	l := s.local
+	var refusals []error
+	err := s.replace(ctx, tasks, func(key string, value T) ([]byte, error) {
+		data, err := encode(key, value)
+		if err == nil {
+			return data, nil
+		}
+		refusals = append(refusals, l.keyError("sync", key, err))
+		if taskstore.CheckKey(key) == nil {
+			stored, _, err := l.store.Get(ctx, key)
+			return stored.Value, err
+		}
+		return nil, nil
+	})
+	if len(refusals) > 0 {
+		l.log.Warn("skipping invalid entries of a task set", "count", len(refusals), "err", refusals[0])
+	}
+	return err
 }
