@@ -37,10 +37,13 @@ func (s *search) conclude(result hop.Result, began time.Time) {
 	}
 }
 
-// abort leaves the response incomplete. It returns only if there is no server to recover from its panic.
+// abort leaves the response incomplete. It also panics if a server will recover from that.
 func (s *search) abort() {
 	ctx := s.r.Context()
 	broken := inflight.Break(ctx, s.w)
+	if contextWasReplaced(ctx) { // The program may have moved the request to a goroutine of its own.
+		return
+	}
 	if broken || ctx.Value(http.ServerContextKey) != nil {
 		panic(http.ErrAbortHandler)
 	}

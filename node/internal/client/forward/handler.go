@@ -96,6 +96,9 @@ func (f *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			r = legacy.RestoreMarks(r)
 		}
 		f.dispatch(w, r, began)
+	case c.passedPath.Load() == nil && legacy.ClusterOf(r) != "":
+		// This may be the forwarded request after all. Its sender repeats it unless this node accepts it.
+		f.dispatch(w, r, began)
 	case !c.repeatsSubrequests(r):
 		if shared.Untaken(r.Context()) {
 			f.server.NoteStray()

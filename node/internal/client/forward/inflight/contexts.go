@@ -27,10 +27,14 @@ func RecordContexts(server *http.Server) {
 	}
 }
 
-// BaseContext returns the context that all connections of a request's listener share.
+// BaseContext returns the context that all connections of a request's listener share. If the program
+// has replaced ConnContext after RecordContexts, only the request's own context shows the end of that context.
 func BaseContext(request context.Context) context.Context {
 	if recorded, ok := request.Value(serverContextsKey{}).(serverContexts); ok {
 		return recorded.base
+	}
+	if server, ok := request.Value(http.ServerContextKey).(*http.Server); ok && server.BaseContext != nil {
+		return request
 	}
 	return context.Background()
 }

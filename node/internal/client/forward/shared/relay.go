@@ -77,8 +77,9 @@ func (c *Client) open(a *hop.Attempt, upload *Upload) (*mux.Stream, error) {
 	if err := conn.Confirm(contactLifetime, c.rt.Allow(contactLifetime)); err != nil {
 		return nil, err
 	}
-	// A context that has merely ended keeps no handler from running on one server either.
-	if a.Request.Aborted() {
+	// A context that has merely ended keeps no handler from running on one server either. A request whose
+	// context is detached does not share the abort of an enclosing request.
+	if r.Context().Err() != nil && a.Request.Aborted() {
 		return nil, errors.Join(errStreamBroken, context.Cause(r.Context()))
 	}
 	if deadline, ok := r.Context().Deadline(); ok {
