@@ -24,6 +24,8 @@ const (
 	firstSeedPause      = 250 * time.Millisecond
 	maxSeedPause        = 5 * time.Second
 	seedWarningInterval = 30 * time.Second
+	// loneSeedWait limits the wait of a node that may be its cluster's only member, and so needs no seed.
+	loneSeedWait = 10 * time.Second
 )
 
 var errNoRoute = errors.New("no route leads to the seed")
@@ -50,14 +52,17 @@ func chooseAdvertise(ctx context.Context, c node.Config) string {
 	return ""
 }
 
-// awaitAddress does not guess while seeds fail, because a node keeps its address until it stops.
+// awaitAddress waits while seeds fail, because a node keeps its address until it stops.
 func (m machine) awaitAddress(ctx context.Context, c node.Config) net.IP {
 	log := cmp.Or(c.Logger, hclog.Default())
+	previous, peers := datadir.LastAddresses(c.Dir)
+	mayRunAlone := c.Bootstrap == 1 || previous != ""
+	began := time.Now()
 	var warned time.Time
 	for pause := firstSeedPause; ; pause = min(2*pause, maxSeedPause) {
 		sources, err := m.sourceAddresses(ctx, c)
-		if err != nil && c.Dir != "" { // A member rejoins through its last known peers if the seeds are gone.
-			toPeers, _ := m.sourcesFor(ctx, datadir.PeerAddresses(c.Dir))
+		if err != nil { // A member rejoins through its last known peers if the seeds are gone.
+			toPeers, _ := m.sourcesFor(ctx, peers)
 			sources = append(sources, toPeers...)
 		}
 		own, _ := m.addresses() // node.Open reports this error.
@@ -65,6 +70,9 @@ func (m machine) awaitAddress(ctx context.Context, c node.Config) net.IP {
 		noChoice := countGlobal(own) == 1 && !errors.Is(err, errNoRoute)
 		if err == nil || noChoice || slices.ContainsFunc(sources, net.IP.IsGlobalUnicast) {
 			return pickAddress(sources, err == nil, own)
+		}
+		if mayRunAlone && time.Since(began) >= loneSeedWait {
+			return pickWithoutSeed(previous, own)
 		}
 		if time.Since(warned) >= seedWarningInterval {
 			warned = time.Now()
@@ -151,6 +159,17 @@ func countGlobal(addrs []net.Addr) (count int) {
 		}
 	}
 	return count
+}
+
+// pickWithoutSeed prefers the node's previous address, if the machine still has that address.
+func pickWithoutSeed(previous string, own []net.Addr) net.IP {
+	host, _, _ := net.SplitHostPort(previous) // An empty host matches no address.
+	for _, a := range own {
+		if n, ok := a.(*net.IPNet); ok && n.IP.Equal(net.ParseIP(host)) {
+			return n.IP
+		}
+	}
+	return pickAddress(nil, false, own)
 }
 
 // pickAddress prefers the way to another machine. It picks loopback only if all seeds are there,

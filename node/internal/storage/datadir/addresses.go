@@ -76,11 +76,14 @@ func LoadAddresses(d *Dir) (*AddressBook, error) {
 	return a, nil
 }
 
-// PeerAddresses returns the sorted addresses of the peers that a directory remembers. It neither locks
-// nor changes the directory.
-func PeerAddresses(dir string) []string {
+// LastAddresses returns the addresses that a directory remembers of its node and of the peers. It
+// neither locks nor changes the directory. An empty dir stands for a node without a directory.
+func LastAddresses(dir string) (own string, peers []string) {
+	if dir == "" {
+		return "", nil
+	}
 	book, _ := LoadAddresses(&Dir{fs: vfs.Default, dir: dir}) // The node reports this error when it opens.
-	return slices.Sorted(maps.Values(book.Peers()))
+	return book.Previous(), slices.Sorted(maps.Values(book.Peers()))
 }
 
 // Previous returns the address of this node's previous process, or "" if it is unknown.
