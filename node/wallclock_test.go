@@ -26,9 +26,11 @@ func TestWallClock_IsUsedOnlyForDates(t *testing.T) {
 		"node eventOf", "node Complete", "node jobInfo", "node Jobs", "node commit", "node date",
 		"node Backup", "node takeBackup", "node Restoration", "node ResumeJobs", "node report", "fsm Job",
 		"fsm view", "transport dial", "transport verificationDate", "node ConfirmBackup",
-		"node intentFor", // a recovery derives its first token from the date, like a restore
-		"node post",      // discovery shows since when an instance is unhealthy
-		"node Err",       // discovery.List.Err rounds a duration, not a date
+		"node intentFor",               // a recovery derives its first token from the date, like a restore
+		"node Clock", "node readClock", // so does a bootstrap with TokensFromClock
+		"node recoveredShards", // the status shows the date of a recovery
+		"node post",            // discovery shows since when an instance is unhealthy
+		"node Err",             // discovery.List.Err rounds a duration, not a date
 	}
 	// These packages take no part in leases or sessions. A restore derives its first token from the
 	// date, as docs/backup.md explains.

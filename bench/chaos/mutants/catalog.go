@@ -272,7 +272,7 @@ func featureMutants() []mutant {
 		to:   "start.Passed, start.Revision = s.Section.Passed, s.Section.Revision",
 	}, {
 		name: "restores-share-tokens", pkg: "node/internal/storage/backup", run: "restores", check: tokens,
-		from: "clock := onClock(now)",
-		to:   "clock := onClock(from[0].Time)",
+		from: "clock := base.OnClock(now)",
+		to:   "clock := base.OnClock(from[0].Time)",
 	}}
 }
