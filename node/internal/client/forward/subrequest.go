@@ -25,7 +25,7 @@ func (c *reception) isSubrequest(w http.ResponseWriter, r *http.Request) bool {
 	if passed := c.passedPath.Load(); passed != nil {
 		return r.URL.Path != *passed
 	}
-	if r.URL == c.url || isTail(r.URL.Path, c.path) {
+	if r.URL == c.url || differsByPrefix(r.URL.Path, c.path) {
 		return false
 	}
 	otherMessage := r.Method != c.method || r.ContentLength != c.contentLength
@@ -40,12 +40,15 @@ func (c *reception) isSubrequest(w http.ResponseWriter, r *http.Request) bool {
 // isRecordedSubrequest is isSubrequest for a request without a reception.
 func isRecordedSubrequest(w http.ResponseWriter, r *http.Request) bool {
 	sent, _, _ := strings.Cut(r.RequestURI, "?")
-	return !isTail(r.URL.EscapedPath(), sent) && legacy.ClusterOf(r) == "" && wraps(w, "*httptest.ResponseRecorder")
+	return !differsByPrefix(r.URL.EscapedPath(), sent) && legacy.ClusterOf(r) == "" && wraps(w, "*httptest.ResponseRecorder")
 }
 
-// isTail reports whether stripping a prefix or a final slash from whole can give path.
-func isTail(path, whole string) bool {
-	return strings.HasSuffix(strings.TrimSuffix(whole, "/"), strings.TrimSuffix(path, "/"))
+// differsByPrefix reports whether adding a prefix to sent, or stripping a prefix or a final slash from
+// sent, can give path.
+func differsByPrefix(path, sent string) bool {
+	added := strings.HasSuffix(path, sent)
+	stripped := strings.HasSuffix(strings.TrimSuffix(sent, "/"), strings.TrimSuffix(path, "/"))
+	return added || stripped
 }
 
 // wraps takes the name of a type, because this package cannot or should not import the types in question.

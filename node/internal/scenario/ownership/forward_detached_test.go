@@ -104,3 +104,24 @@ func TestNode_ConfigureServer_LateConnContext(t *testing.T) {
 		wantPrefix(t, "GET", s.visitor(1, http1, "/").get(), "200 context canceled")
 	})
 }
+
+// Middleware that adds a prefix to a clone's path and buffers the response makes no subrequest.
+func TestNode_Forward_PrefixIsAddedOnce(t *testing.T) {
+	inEachProtocol(t, 2, func(t *testing.T, c *nodetest.Cluster, _ string) {
+		s := newSite(t)
+		s.forward(c, func(_ http.ResponseWriter, r *http.Request) {
+			if got, want := r.URL.Path, "/tenant/page"; got != want {
+				t.Errorf("got the path %q, want %q", got, want)
+			}
+		}, func(next http.Handler) http.Handler {
+			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				r = r.Clone(r.Context())
+				r.URL.Path = "/tenant" + r.URL.Path
+				buffer := httptest.NewRecorder()
+				next.ServeHTTP(buffer, r)
+				w.WriteHeader(buffer.Code)
+			})
+		})
+		wantPrefix(t, "POST", s.visitor(1, http1, "/page").post("x"), "200")
+	})
+}
