@@ -63,7 +63,7 @@ type Config struct {
 	Has func(shard, replica, index uint64) bool
 	// NoRoom, if set, reports whether the disk lacks room for an arriving snapshot. The snapshot is
 	// then refused, and the sender retries. NoRoom is called before each chunk is accepted.
-	NoRoom func(a Arrival) bool
+	NoRoom func(a SnapshotProgress) bool
 	// Bulk, if set, is called when much data is being sent to a remote replica, whose messages
 	// should then stay off the shared connection. It must not block.
 	Bulk func(shard, replica uint64)
@@ -149,7 +149,7 @@ func NewFactory(c Config) *Factory {
 		c.Has = func(uint64, uint64, uint64) bool { return false }
 	}
 	if c.NoRoom == nil {
-		c.NoRoom = func(Arrival) bool { return false }
+		c.NoRoom = func(SnapshotProgress) bool { return false }
 	}
 	if c.Bulk == nil {
 		c.Bulk = func(uint64, uint64) {}

@@ -96,8 +96,8 @@ type cast struct {
 	addrs map[string]string
 	hosts map[uint64]*dragonboat.NodeHost
 	facts map[uint64]*raftnet.Factory
-	disk  *vfs.MemFS                 // of the most recently started replica
-	full  func(raftnet.Arrival) bool // Config.NoRoom of the next replica
+	disk  *vfs.MemFS                          // of the most recently started replica
+	full  func(raftnet.SnapshotProgress) bool // Config.NoRoom of the next replica
 }
 
 func newCast(t *testing.T) *cast {
@@ -267,7 +267,7 @@ func TestNodeHosts_SnapshotBreaksOff(t *testing.T) {
 	defer logbridge.Attach(hclog.NewNullLogger())() // silence dragonboat
 	synctest.Test(t, func(t *testing.T) {
 		c := newCast(t)
-		c.full = func(a raftnet.Arrival) bool { return a.Bytes > 3*2<<20 } // three chunks fit
+		c.full = func(a raftnet.SnapshotProgress) bool { return a.Bytes > 3*2<<20 } // three chunks fit
 		c.start(1, "n1:1", map[uint64]string{1: uuidOf(1)})
 		tr, err := c.net.Listen("n2:1")
 		if err != nil {

@@ -20,8 +20,8 @@ const readBuffer = 64 << 10
 // snapshotChunk is how much dragonboat puts into a chunk of a snapshot.
 const snapshotChunk = 2 << 20
 
-// An Arrival is a snapshot that another node sends, as of one of its chunks.
-type Arrival struct {
+// A SnapshotProgress is a snapshot that another node sends, as of one of its chunks.
+type SnapshotProgress struct {
 	Shard, Replica uint64
 	Applied        uint64 // index of the last entry in the state
 	Bytes          uint64 // approximate size received, including this chunk
@@ -163,7 +163,7 @@ func (n *Net) readChunks(c net.Conn, h hello) error {
 		}
 		n.f.contacts.receivedSnapshot(h.node, chunk.ShardID, chunk.From)
 		ok := n.f.c.Has(chunk.ShardID, chunk.ReplicaID, chunk.Index) // already caught up from a log
-		if !ok && !n.f.c.NoRoom(Arrival{chunk.ShardID, chunk.ReplicaID, chunk.OnDiskIndex, (chunk.ChunkId + 1) * snapshotChunk, chunk.IsLastChunk()}) {
+		if !ok && !n.f.c.NoRoom(SnapshotProgress{chunk.ShardID, chunk.ReplicaID, chunk.OnDiskIndex, (chunk.ChunkId + 1) * snapshotChunk, chunk.IsLastChunk()}) {
 			// If dragonboat refuses this chunk, the data that it holds may belong to another
 			// connection.
 			part = pb.Chunk{}

@@ -25,9 +25,9 @@ type incomingSnapshots struct {
 }
 
 type incomingSnapshot struct {
-	raftnet.Arrival               // as of the latest chunk
-	order           int           // position in the order of starts
-	at              time.Duration // when that chunk arrived
+	raftnet.SnapshotProgress               // as of the latest chunk
+	order                    int           // position in the order of starts
+	at                       time.Duration // when that chunk arrived
 }
 
 // fits reports whether a disk with the given free bytes has room for a, and records a if so.
@@ -36,7 +36,7 @@ type incomingSnapshot struct {
 // snapshots that began earlier. The first snapshot therefore gets through, and the others follow.
 // If a shard's previous snapshot was rejected partway, the new one needs room for at least that
 // size from the start. Otherwise it would be sent and rejected over and over.
-func (s *incomingSnapshots) fits(a raftnet.Arrival, free uint64, now time.Duration, restored func(raftnet.Arrival) bool) bool {
+func (s *incomingSnapshots) fits(a raftnet.SnapshotProgress, free uint64, now time.Duration, restored func(raftnet.SnapshotProgress) bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.receiving == nil {
@@ -55,7 +55,7 @@ func (s *incomingSnapshots) fits(a raftnet.Arrival, free uint64, now time.Durati
 		needs += 2 * (rejected.Bytes - a.Bytes) // The part that is still expected counts twice.
 	}
 	for shard, x := range s.receiving {
-		if now-x.at >= incomingSnapshotTimeout || restored(x.Arrival) {
+		if now-x.at >= incomingSnapshotTimeout || restored(x.SnapshotProgress) {
 			delete(s.receiving, shard)
 		} else if shard != a.Shard && (x.Whole || x.order < next.order) {
 			needs += x.Bytes
@@ -74,7 +74,7 @@ func (s *incomingSnapshots) fits(a raftnet.Arrival, free uint64, now time.Durati
 
 // NoRoom reports whether the disk lacks the space for a snapshot that a peer is sending. restored
 // reports whether an earlier snapshot no longer needs space.
-func (s *Store) NoRoom(a raftnet.Arrival, restored func(raftnet.Arrival) bool) bool {
+func (s *Store) NoRoom(a raftnet.SnapshotProgress, restored func(raftnet.SnapshotProgress) bool) bool {
 	use := s.Guard.Uses().Begin()
 	defer use.End()
 	u, err := s.rt.Env.FS.GetDiskUsage(s.dir.Path())

@@ -14,7 +14,7 @@ func TestIncomingSnapshots_AtOnce(t *testing.T) {
 	var s incomingSnapshots
 	var came, written [shards]int // of each snapshot
 	free, left := 60, shards
-	restored := func(a raftnet.Arrival) bool { return written[a.Shard] == size }
+	restored := func(a raftnet.SnapshotProgress) bool { return written[a.Shard] == size }
 	for now := time.Duration(0); left > 0 && now < 5*time.Minute; now += time.Second {
 		for i := range came {
 			switch {
@@ -27,7 +27,7 @@ func TestIncomingSnapshots_AtOnce(t *testing.T) {
 					left--
 				}
 			default:
-				a := raftnet.Arrival{Shard: uint64(i), Replica: 1, Applied: 1, Bytes: uint64(came[i] + 1), Whole: came[i]+1 == size}
+				a := raftnet.SnapshotProgress{Shard: uint64(i), Replica: 1, Applied: 1, Bytes: uint64(came[i] + 1), Whole: came[i]+1 == size}
 				if s.fits(a, uint64(max(free-kept, 0)), now, restored) {
 					came[i]++
 					free--
@@ -51,7 +51,7 @@ func TestIncomingSnapshots_AtOnce(t *testing.T) {
 func TestIncomingSnapshots_AfterRefusal(t *testing.T) {
 	var s incomingSnapshots
 	came := func(bytes, free uint64, now time.Duration) bool {
-		return s.fits(raftnet.Arrival{Shard: 1, Replica: 1, Applied: 1, Bytes: bytes}, free, now, func(raftnet.Arrival) bool { return false })
+		return s.fits(raftnet.SnapshotProgress{Shard: 1, Replica: 1, Applied: 1, Bytes: bytes}, free, now, func(raftnet.SnapshotProgress) bool { return false })
 	}
 	for bytes := uint64(1); bytes <= 11; bytes++ {
 		if got, want := came(bytes, 21-bytes, time.Second), bytes <= 10; got != want {
