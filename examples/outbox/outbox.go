@@ -59,7 +59,7 @@ func (o *outbox) enqueue(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "the database has not confirmed the message", http.StatusInternalServerError)
 		return
 	}
-	fmt.Fprintln(w, number)
+	_, _ = fmt.Fprintln(w, number)
 }
 
 func (o *outbox) tenants(ctx context.Context) (map[string]settings, error) {

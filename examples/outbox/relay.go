@@ -74,5 +74,5 @@ func (r *relay) deliverBatch(ctx context.Context, tx pgx.Tx) (count int, _ error
 
 // ServeHTTP reports what only the relay's process knows.
 func (r *relay) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
-	fmt.Fprintf(w, "process %d has delivered %d messages\n", os.Getpid(), r.delivered.Load())
+	_, _ = fmt.Fprintf(w, "process %d has delivered %d messages\n", os.Getpid(), r.delivered.Load())
 }
