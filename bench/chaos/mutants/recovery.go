@@ -67,6 +67,11 @@ func recoveryMutants() []mutant {
 		from: "answered == len(asked)",
 		to:   "answered > 0",
 	}, {
+		name: "ping-invents-leader", pkg: recovery,
+		testPkg: scenarios, run: "TestRestart_LoneNodeVouchesForNothing", check: "replica of the replaced group",
+		from: "== wire.CanvassReply_LEADER_ALIVE",
+		to:   "!= wire.CanvassReply_LEADER_LOST",
+	}, {
 		name: "restart-ignores-layouts", pkg: recovery,
 		testPkg: scenarios, run: "TestRestart_UnknownNodesLeaveOldGroup", check: "replica of the replaced group",
 		from: "s.laterGroups(reply.GetPlan().GetLayout())",

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"encoding/json"
 	"maps"
 	"slices"
 	"sync"
@@ -20,7 +21,8 @@ const restartRetryDelay = 50 * time.Millisecond
 // A restartAnswer says that a peer has sent its layouts.
 type restartAnswer struct {
 	node    string
-	running bool // the peer runs its replicas
+	running bool  // the peer runs its replicas
+	led     []int // the shards in which the peer hears from a leader
 }
 
 // LearnBeforeRestart learns of the recoveries that this node has missed. Call it before the replicas
@@ -44,6 +46,7 @@ func (s *Service) awaitPeers(ctx context.Context) {
 	nodes := s.Cluster.Nodes()
 	check := owner.RestartCheck{Nodes: len(nodes)}
 	asked, answered := map[string]bool{}, 0
+	var led []int
 	answers := make(chan restartAnswer)
 	seeking := s.Peers.Gossip.Sought() // The seeds may lead to members that this node has never met.
 	for {
@@ -63,6 +66,8 @@ func (s *Service) awaitPeers(ctx context.Context) {
 			answered++
 			if a.running && slices.Contains(nodes, a.node) {
 				check.Running++
+				led = append(led, a.led...)
+				check.GroupsLed = s.coversOwnGroups(led)
 			}
 		case <-seeking:
 			seeking = nil
@@ -71,6 +76,28 @@ func (s *Service) awaitPeers(ctx context.Context) {
 			check.Waited = true
 		}
 	}
+}
+
+// coversOwnGroups reports whether the shards include all in which this node has a replica.
+func (s *Service) coversOwnGroups(shards []int) bool {
+	for id := range s.Cluster.Layouts() {
+		if s.local(id).LocalReplica() != 0 && !slices.Contains(shards, id) {
+			return false
+		}
+	}
+	return len(shards) > 0
+}
+
+// ping answers with the shards in which this node leads, or hears from a leader.
+func (s *Service) ping(context.Context, string, []byte) ([]byte, error) {
+	var led []int
+	for id := range s.Cluster.Layouts() {
+		local := s.local(id)
+		if local.LeaderOpinion(local.LocalReplica()).GetOpinion() == wire.CanvassReply_LEADER_ALIVE {
+			led = append(led, id)
+		}
+	}
+	return json.Marshal(led)
 }
 
 // possibleSurvivors returns the other nodes that may know of a recovery. The layouts are not enough,
@@ -106,7 +133,12 @@ func (s *Service) learnFrom(ctx context.Context, node string) (restartAnswer, bo
 	header.Cluster = s.Cluster.Plan.GetCluster()
 	// The ping comes first, so that a running peer's layouts include what that peer learned at its start.
 	ping := &wire.AskRequest{Header: header, To: node, Topic: []byte(peer.RecoveryPingTopic)}
-	running := s.Peers.CallAddrBriefly(ctx, addr, wire.MethodAsk, ping, &wire.AskReply{}) == nil
+	pong := &wire.AskReply{}
+	running := s.Peers.CallAddrBriefly(ctx, addr, wire.MethodAsk, ping, pong) == nil
+	var led []int
+	if json.Unmarshal(pong.GetBody(), &led) != nil { // Release 0.6.0 sends no body.
+		led = nil
+	}
 
 	reply := &wire.ClusterReply{}
 	err := s.Peers.CallAddrBriefly(ctx, addr, wire.MethodCluster, &wire.ClusterRequest{Header: header, Age: uint64(s.Peers.Age())}, reply)
@@ -117,7 +149,7 @@ func (s *Service) learnFrom(ctx context.Context, node string) (restartAnswer, bo
 
 	// A starting node does not say who it is, and may have taken the address of a silent survivor.
 	member, _ := s.Peers.Gossip.Member(node)
-	return restartAnswer{node: node, running: running}, running || member.Addr == addr
+	return restartAnswer{node: node, running: running, led: led}, running || member.Addr == addr
 }
 
 // laterGroups keeps only the layouts of recoveries that this node has missed. Ordinary changes must wait,

@@ -78,7 +78,7 @@ func New(c Config) *Service {
 // Handlers returns the service's handlers by topic.
 func (s *Service) Handlers() map[string]Handler {
 	return map[string]Handler{
-		peer.RecoveryPingTopic: func(context.Context, string, []byte) ([]byte, error) { return nil, nil },
+		peer.RecoveryPingTopic: s.ping,
 		topicReport:            handler(s.report),
 		topicAccept:            handler(s.accept),
 		topicStart:             handler(s.serveStart),

@@ -136,6 +136,22 @@ func TestRestart_WaitsBriefly(t *testing.T) {
 	})
 }
 
+// A removed node that runs alone hears from no leader, so its answer lets no second removed node start.
+func TestRestart_LoneNodeVouchesForNothing(t *testing.T) {
+	run(t, 3, nil, func(t *testing.T, c *outage) {
+		time.Sleep(2 * time.Second)
+		c.kill(c.pair...)
+		c.recover(nil)
+		c.Drop(c.pair[0], c.survivor)
+		c.Drop(c.survivor, c.pair[0])
+		c.Restart(c.pair[0])
+		time.Sleep(3 * time.Second)
+		c.Delay(c.pair[1], c.survivor, 20*time.Millisecond, 0) // The removed nodes hear from each other first.
+		c.bootOutdated(c.pair[1])
+		c.kill(c.pair...)
+	})
+}
+
 // A dial that has just failed does not hide that a node answers again.
 func TestRecover_ProbesWithNewConnection(t *testing.T) {
 	run(t, 3, nil, func(t *testing.T, c *outage) {

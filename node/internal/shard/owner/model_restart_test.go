@@ -25,6 +25,8 @@ const (
 type restartNode struct {
 	phase   restartPhase
 	answers [restartNodes]restartPhase // the phase in which each peer has answered
+	// heardOfLeader means that a running peer has answered while the replaced group had a quorum.
+	heardOfLeader bool
 	// These fields say who has been able to inform the node ever since it booted.
 	bySurvivor, byMembers bool
 }
@@ -39,7 +41,8 @@ type restartRules struct {
 	mayResume func(RestartCheck) bool
 	notifies  bool // members tell expelled nodes
 	// readsLayouts is false if an answer says only whether the caller was expelled.
-	readsLayouts bool
+	readsLayouts  bool
+	inventsLeader bool // a running node reports a leader without having heard from one
 }
 
 // informs reports whether a message about the recovery is on its way to node i.
@@ -51,7 +54,7 @@ func (r restartRules) informs(s restartState, i int) bool {
 // resumes reports whether node i can start its replica before it receives another message. The survivor
 // has not answered, or the node would be informed.
 func (r restartRules) resumes(s restartState, i int) bool {
-	check := RestartCheck{Nodes: restartNodes, Waited: !r.informs(s, i)}
+	check := RestartCheck{Nodes: restartNodes, GroupsLed: s.nodes[i].heardOfLeader, Waited: !r.informs(s, i)}
 	for _, phase := range s.nodes[i].answers {
 		if phase == restartRunning {
 			check.Running++
@@ -88,26 +91,33 @@ func (r restartRules) next(s restartState) (all []restartState) {
 		}
 		for k, other := range s.nodes {
 			if k != i && other.phase != restartInformed {
-				step(func(s *restartState) { s.nodes[i].answers[k] = other.phase })
+				led := other.phase == restartRunning && (s.hasQuorum() || r.inventsLeader)
+				step(func(s *restartState) {
+					s.nodes[i].answers[k] = other.phase
+					s.nodes[i].heardOfLeader = n.heardOfLeader || led
+				})
 			}
 		}
 	}
 	return all
 }
 
-func (r restartRules) violation(s restartState) string {
+func (s restartState) hasQuorum() bool {
 	running := 0
 	for _, n := range s.nodes {
 		if n.phase == restartRunning {
 			running++
 		}
 	}
-	hasQuorum := 2*running > restartNodes
+	return 2*running > restartNodes
+}
+
+func (r restartRules) violation(s restartState) string {
 	for i, n := range s.nodes {
 		reachable := n.bySurvivor || n.byMembers
 		switch {
 		case n.phase != restartChecking:
-		case reachable && r.resumes(s, i) && !hasQuorum:
+		case reachable && r.resumes(s, i) && !s.hasQuorum():
 			return "a node within reach of a member revives the replaced group"
 		case !reachable && !r.resumes(s, i):
 			return "a node that cannot know of any recovery never starts"
@@ -151,6 +161,7 @@ func TestModel_RestartAfterRecoveryMutants(t *testing.T) {
 	for name, rules := range map[string]restartRules{
 		"NoNotices":         {mayResume: MayResume, readsLayouts: true},
 		"IgnoresLayouts":    {mayResume: MayResume, notifies: true},
+		"InventsLeader":     {mayResume: MayResume, notifies: true, readsLayouts: true, inventsLeader: true},
 		"DoesNotWait":       resumesIf(func(RestartCheck) bool { return true }),
 		"TrustsFirstAnswer": resumesIf(func(c RestartCheck) bool { return c.Running > 0 || c.Waited }),
 		"WaitsForAll":       resumesIf(func(c RestartCheck) bool { return c.AllAnswered }),

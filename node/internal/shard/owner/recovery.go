@@ -60,6 +60,9 @@ func MayRun(replica uint64, stored Intent, known uint64) bool {
 type RestartCheck struct {
 	Nodes   int // nodes with replicas, according to the node's own layouts
 	Running int // those that have answered, and that already run their replicas
+	// GroupsLed means that peers hear from a leader in each of the node's groups. Those groups have a quorum
+	// without the node, so its start revives none of them.
+	GroupsLed bool
 	// AllAnswered means that every node that this node knows or can find has sent its layouts.
 	AllAnswered bool
 	// Waited means that there was enough time for all answers, and for a notice from any member.
@@ -71,5 +74,5 @@ type RestartCheck struct {
 // be its survivor. The node cannot wait for ever, because a quorum must be able to start by itself.
 func MayResume(c RestartCheck) bool {
 	majorityRuns := 2*c.Running > c.Nodes
-	return majorityRuns || c.AllAnswered || c.Waited
+	return majorityRuns || c.GroupsLed || c.AllAnswered || c.Waited
 }
