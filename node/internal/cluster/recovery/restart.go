@@ -10,6 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
+	"github.com/oarlock/oarlock/node/internal/raft"
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -78,14 +79,15 @@ func (s *Service) awaitPeers(ctx context.Context) {
 	}
 }
 
-// coversOwnGroups reports whether the shards include all in which this node has a replica.
+// coversOwnGroups reports whether the shards include all of which this node stores a replica. The layouts
+// would not do, because a replica that is no longer wanted also restarts, and may still vote.
 func (s *Service) coversOwnGroups(shards []int) bool {
-	for id := range s.Cluster.Layouts() {
-		if s.local(id).LocalReplica() != 0 && !slices.Contains(shards, id) {
-			return false
-		}
+	if s.Raft == nil {
+		return false
 	}
-	return len(shards) > 0
+	stored, err := s.Raft.Found()
+	uncovered := func(r raft.Replica) bool { return !slices.Contains(shards, int(r.Shard)) }
+	return err == nil && len(stored) > 0 && !slices.ContainsFunc(stored, uncovered)
 }
 
 // ping answers with the shards in which this node leads, or hears from a leader.

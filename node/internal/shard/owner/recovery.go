@@ -60,8 +60,8 @@ func MayRun(replica uint64, stored Intent, known uint64) bool {
 type RestartCheck struct {
 	Nodes   int // nodes with replicas, according to the node's own layouts
 	Running int // those that have answered, and that already run their replicas
-	// GroupsLed means that peers hear from a leader in each of the node's groups. Those groups have a quorum
-	// without the node, so its start revives none of them.
+	// GroupsLed means that peers hear from a leader in each of the node's groups. Those groups had a quorum
+	// within the last few election timeouts, so the start can only prolong a group that was running anyway.
 	GroupsLed bool
 	// AllAnswered means that every node that this node knows or can find has sent its layouts.
 	AllAnswered bool
