@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/oarlock/oarlock/node/internal/client/call"
 	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
@@ -112,9 +113,8 @@ func (a *admission) startOnDemand(ctx context.Context) {
 
 // awaitRun waits until a run of the key admits a request, which must then leave that run.
 func (h *holder) awaitRun(request context.Context, key string) (*run, http.Handler, error) {
-	ctx, cancel := context.WithTimeout(request, h.runner.n.RequestTimeout())
-	defer cancel()
-	defer context.AfterFunc(h.active, cancel)() // Runs at most once.
+	ctx := &waitContext{request: request, holder: h.active, deadline: time.Now().Add(h.runner.n.RequestTimeout())}
+	defer ctx.release()
 	var keptAlive *supervisor
 	for err := h.mirror.catchUp(ctx); err == nil; {
 		s, changed, refusal := h.supervisorOf(key)

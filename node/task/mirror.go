@@ -180,6 +180,9 @@ func (m *mirror) lastChange(ctx context.Context) (node.Revision, error) {
 
 // await waits for c. It fails if ctx or the mirror ends first.
 func (m *mirror) await(ctx context.Context, c <-chan struct{}) error {
+	if syncx.IsClosed(c) && ctx.Err() == nil && m.life.Err() == nil {
+		return nil // Every request comes here, and ctx.Done would allocate.
+	}
 	select {
 	case <-c:
 		return nil
