@@ -169,8 +169,8 @@ func (n *Node) AddObserver(o Observer) (remove func()) {
 			if end == nil {
 				return nil
 			}
-			late := ctx.Err() != nil
-			return func(err error) { end(resultOf(ctx, err, late, c.Waits)) }
+			late, waits := ctx.Err() != nil, c.Waits // The closure would otherwise copy all of c.
+			return func(err error) { end(resultOf(ctx, err, late, waits)) }
 		}
 	}
 	o.adaptTracing(inner)

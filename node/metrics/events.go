@@ -110,12 +110,13 @@ func (e *events) call(ctx context.Context, c node.Call) func(node.Outcome, error
 		return nil
 	}
 	m, began := e.op(opKey{c.Op, c.Waits}), time.Now()
+	method := c.Method // The closure would otherwise copy all of c.
 	return func(o node.Outcome, _ error) {
 		took := time.Since(began).Seconds()
 		m.duration.Observe(took)
-		if c.Method != "" {
-			e.methodCalls.WithLabelValues(c.Method, string(o)).Inc()
-			e.methodDurations.WithLabelValues(c.Method).Observe(took)
+		if method != "" {
+			e.methodCalls.WithLabelValues(method, string(o)).Inc()
+			e.methodDurations.WithLabelValues(method).Observe(took)
 		}
 		if o == node.OutcomeOK {
 			m.ok.Inc()

@@ -26,7 +26,8 @@ type Route struct {
 // Name is the same for a key on every node and in every release. The receiver compares it with its own.
 func (r *Route) Name() string {
 	if r.AnyNode { // Two nodes may group keys differently for a while.
-		return "key-" + strconv.FormatUint(xxhash.Sum64String(r.Key), 16)
+		name := append(make([]byte, 0, 32), "key-"...)
+		return string(strconv.AppendUint(name, xxhash.Sum64String(r.Key), 16))
 	}
 	return strconv.Itoa(r.Shard)
 }

@@ -26,8 +26,8 @@ func Describe(in *http.Request, header http.Header) *wire.ForwardOrigin {
 	return o
 }
 
-// RestoreConnection returns a copy of r with the client's connection, and a context derived from ctx.
-func RestoreConnection(ctx context.Context, r *http.Request, o *wire.ForwardOrigin) (*http.Request, error) {
+// RestoreConnection returns a copy of in with the client's connection, and a context derived from ctx.
+func RestoreConnection(ctx context.Context, in *http.Request, o *wire.ForwardOrigin) (*http.Request, error) {
 	state, err := restoreTLS(o.GetTls())
 	if err != nil {
 		return nil, err
@@ -35,7 +35,7 @@ func RestoreConnection(ctx context.Context, r *http.Request, o *wire.ForwardOrig
 	if local, err := netip.ParseAddrPort(o.GetLocalAddr()); err == nil {
 		ctx = context.WithValue(ctx, http.LocalAddrContextKey, net.TCPAddrFromAddrPort(local))
 	}
-	r = r.WithContext(ctx)
+	r := in.WithContext(ctx) // Reusing the parameter would move the caller's request to the heap.
 	r.RemoteAddr, r.Host, r.TLS = o.GetRemoteAddr(), string(o.GetHost()), state
 	r.Proto, r.ProtoMajor, r.ProtoMinor = o.GetProto(), int(o.GetProtoMajor()), int(o.GetProtoMinor())
 	r.ContentLength, r.TransferEncoding, r.Close = o.GetContentLength(), o.GetTransferEncoding(), o.GetClose()
