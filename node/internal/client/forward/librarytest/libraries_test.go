@@ -60,7 +60,7 @@ func within(t *testing.T) context.Context {
 
 func dialSocket(t *testing.T, p *process, router string) *websocket.Conn {
 	t.Helper()
-	conn, _, err := websocket.Dial(within(t), "ws://"+p.addr+"/"+router+"/socket", nil)
+	conn, _, err := websocket.Dial(within(t), "ws://"+p.addr+"/"+router+"/socket", nil) //nolint:bodyclose // The connection owns the body.
 	check(t, err)
 	return conn
 }
