@@ -28,9 +28,11 @@ func TestWallClock_IsUsedOnlyForDates(t *testing.T) {
 		"fsm view", "transport dial", "transport verificationDate", "node ConfirmBackup",
 		"node intentFor",               // a recovery derives its first token from the date, like a restore
 		"node Clock", "node readClock", // so does a bootstrap with TokensFromClock
-		"node recoveredShards", // the status shows the date of a recovery
-		"node post",            // discovery shows since when an instance is unhealthy
-		"node Err",             // discovery.List.Err rounds a duration, not a date
+		"node OnClock", "node addClockBase",
+		"node recoveredShards", "node PlanRecovery", "node lastWrite", "node lostByCopy", // dates of recoveries and copies
+		"node expelled", "node NotifyExpelled", // notices slow down a day after a recovery, across restarts
+		"node post", // discovery shows since when an instance is unhealthy
+		"node Err",  // discovery.List.Err rounds a duration, not a date
 	}
 	// These packages take no part in leases or sessions. A restore derives its first token from the
 	// date, as docs/backup.md explains.
