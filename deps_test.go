@@ -222,7 +222,7 @@ var levels = [][]string{
 	{"base/callctx", "storage/disk", "cluster/peer"},
 	{"cluster/pace"},
 	{"shard/commit", "cluster/topology", "cluster/bootstrap", "cluster/fitness"},
-	{"shard/expiry", "shard/waiters"},
+	{"shard/expiry", "shard/waiters", "cluster/moves"},
 	{"shard"},
 	{"client/router", "shard/worker", "client/forward/inflight", "client/forward/mux", "client/forward/port"},
 	{"client/forward/hop"},
@@ -236,7 +236,7 @@ var levels = [][]string{
 // features lists the public packages below node, each with the packages of node/internal that it and
 // its subpackages may import.
 var features = map[string][]string{
-	"node/admin":     {"taskstore", "base", "bridge", "base/keyspace", "base/printable", "storage/writeback"},
+	"node/admin":     {"cluster/moves", "taskstore", "base", "bridge", "base/keyspace", "base/printable", "storage/writeback"},
 	"node/app":       {"base", "bridge", "client/forward", "base/printable", "base/syncx", "service", "service/settings"},
 	"node/call":      {"base", "client/call", "base/codec", "wire"},
 	"node/barrier":   {"definitions"},
@@ -251,8 +251,8 @@ var features = map[string][]string{
 	"node/limit":     {"bridge", "client/gcra", "client/ratelimit"},
 	"node/metrics":   {"base", "bridge", "base/printable", "client/forward/hop"},
 	"node/nodetest":  {"storage/datadir", "env"}, // Package env has the tests' inspector.
-	"node/pool":      {"roster", "definitions", "base", "bridge", "client/call", "client/router", "cluster/assign", "base/syncx"},
-	"node/task":      {"roster", "taskstore", "definitions", "base", "bridge", "client/call", "client/forward/inflight", "cluster/assign", "base/codec", "base/hold", "base/keyspace", "base/printable", "base/syncx"},
+	"node/pool":      {"cluster/moves", "roster", "definitions", "base", "bridge", "client/call", "client/router", "cluster/assign", "base/syncx"},
+	"node/task":      {"cluster/moves", "roster", "taskstore", "definitions", "base", "bridge", "client/call", "client/forward/inflight", "cluster/assign", "base/codec", "base/hold", "base/keyspace", "base/printable", "base/syncx"},
 
 	// This is what task and pool share.
 	"node/internal/roster": {"bridge", "base/syncx", "cluster/assign"},

@@ -49,7 +49,7 @@ func (n *Node) newCluster(plan *wire.Plan) *cluster {
 	cl := &cluster{Cluster: topology.New(n.rt, n.peers, n.dir, shardMap, plan)}
 	cl.shards = shard.NewSet(shard.Config{
 		Runtime: n.rt, Peers: n.peers, Dir: n.dir, Store: n.store, Cluster: cl.Cluster,
-		Workers: n.workers, Fitness: n.net.fitness,
+		Workers: n.workers, Fitness: n.net.fitness, Moves: n.moves,
 		Duties: func(o *shard.Ownership) []shard.Duty {
 			duties := []shard.Duty{cl.reconciler.Members(o)}
 			if o.Local().ID == 0 {

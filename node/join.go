@@ -149,6 +149,7 @@ func (n *Node) startClusterTasks(cl *cluster) {
 	})
 	n.start(cl.FollowLayout)
 	n.start(n.logOwners)
+	n.start(n.moves.Run)
 	n.start(n.followJobHold)
 	n.start(n.logRecoveryHold)
 	n.start(cl.recovery.FetchNotes)

@@ -18,6 +18,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/client/session"
 	"github.com/oarlock/oarlock/node/internal/cluster/bootstrap"
 	"github.com/oarlock/oarlock/node/internal/cluster/departure"
+	"github.com/oarlock/oarlock/node/internal/cluster/moves"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/cluster/planner"
 	"github.com/oarlock/oarlock/node/internal/env"
@@ -52,6 +53,7 @@ type Node struct {
 	calls     *call.Service
 	workers   *worker.Registry
 	forwards  *forward.Service
+	moves     *moves.Recorder
 
 	callbacks    session.Callbacks // of Lead and RunOnce
 	jobHold      jobHold           // of a restored cluster
@@ -171,6 +173,10 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	if _, err := n.Answer(undrainTopic, n.answerUndrain); err != nil {
+		return err
+	}
+	n.moves = moves.NewRecorder(n.rt, n.cfg.Name, n.peers, n.dir, moveStore{n})
+	if _, err := n.Answer(moves.Topic, n.moves.Answer); err != nil {
 		return err
 	}
 	n.rateLimits = ratelimit.New(n.rt, n.peers, n.bootstrapped)

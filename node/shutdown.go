@@ -91,6 +91,8 @@ func (n *Node) retire(ctx context.Context, restartWait time.Duration) error {
 	drained.Go(func() { n.forwards.Legacy.PrepareToClose(ctx) }) // Stops within one attempt's timeout.
 	yieldErr := n.yieldShards(ctx)
 	lateErr := n.hooks.awaitLateWork(ctx)
+	n.rt.Tasks.Go(n.markShutdown) // Stops after one write. A hung disk must not delay the next steps.
+	n.flushMoves(ctx)
 	last, err := n.awaitTurn(ctx, restartWait)
 
 	var drainCalls func(context.Context)

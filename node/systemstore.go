@@ -6,6 +6,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/client/session"
+	"github.com/oarlock/oarlock/node/internal/cluster/moves"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 )
 
@@ -25,7 +26,7 @@ func (s systemStore) Get(ctx context.Context, key string) (topology.Record, erro
 }
 
 func (s systemStore) List(ctx context.Context) ([]topology.Record, error) {
-	l, err := s.n.systemShard().List(ctx, "", nil)
+	l, err := s.n.systemShard().List(ctx, "", &ListOptions{To: moves.Prefix})
 	if err != nil {
 		return nil, err
 	}

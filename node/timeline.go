@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/cluster/moves"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -46,6 +47,9 @@ type TimelineEvent struct {
 	// MaxDelay is set with TimelineOwner if this node, which had no replica of Shards, had not seen
 	// their owner for more than 10 s. The change may have happened that long before Time.
 	MaxDelay time.Duration
+	// Cause says why Previous lost Shards: "crash" or "lease_expired", or a handover for "shutdown", "drain",
+	// "balance" or "unfit". It is "unknown" until the new owner has named the cause, which takes about a second.
+	Cause string
 }
 
 // Timeline returns the last 500 changes of members, owners and replicas that this node has
@@ -56,11 +60,12 @@ type TimelineEvent struct {
 func (n *Node) Timeline() []TimelineEvent {
 	t := &n.timeline
 	t.mu.Lock()
-	events := slices.Clone(t.events)
-	for i := range events {
-		events[i].Shards = slices.Sorted(slices.Values(events[i].Shards))
+	var events []TimelineEvent
+	for _, record := range t.events {
+		events = append(events, record.byCause()...)
 	}
 	t.mu.Unlock()
+	events = events[max(len(events)-timelineLength, 0):]
 	for i := range events {
 		for _, m := range []*Member{&events[i].Member, &events[i].Previous} {
 			if m.Name == "" { // A node that has just started learns owners before their names.
@@ -74,7 +79,7 @@ func (n *Node) Timeline() []TimelineEvent {
 // timeline keeps the recent events. The zero value is ready.
 type timeline struct {
 	mu     sync.Mutex // guards the fields below
-	events []TimelineEvent
+	events []*timelineRecord
 	owners map[int]*seenOwner // by shard
 }
 
@@ -110,7 +115,10 @@ func (n *Node) noteOwner(shard int, id string, token Token) {
 		if delay := time.Since(seen.unwatchedSince); !seen.unwatchedSince.IsZero() && delay > timelinePrecision {
 			e.MaxDelay = delay
 		}
-		t.addLocked(e)
+		record := t.addLocked(e)
+		if e.Previous.ID != "" {
+			n.start(func(ctx context.Context) { n.learnCause(ctx, record, shard, token) })
+		}
 		seen.member, seen.token = m, token
 	}
 	seen.unwatchedSince = time.Time{}
@@ -138,10 +146,11 @@ func (t *timeline) ownerLocked(shard int) *seenOwner {
 	return t.owners[shard]
 }
 
-func (t *timeline) addLocked(e TimelineEvent) {
+// addLocked returns the record that has the event.
+func (t *timeline) addLocked(e TimelineEvent) *timelineRecord {
 	e.Time = time.Now()
 	for i := len(t.events) - 1; len(e.Shards) > 0 && i >= 0 && e.Time.Sub(t.events[i].Time) < timelineMerge; i-- {
-		old := &t.events[i]
+		old := t.events[i]
 		related := old.Kind == e.Kind || old.Member.ID == e.Member.ID
 		if related && slices.Contains(old.Shards, e.Shards[0]) {
 			break // Merging further back would reorder the changes of this shard.
@@ -150,13 +159,15 @@ func (t *timeline) addLocked(e TimelineEvent) {
 		if sameChange && (old.MaxDelay == 0) == (e.MaxDelay == 0) {
 			old.MaxDelay = max(old.MaxDelay, e.MaxDelay)
 			old.Shards = append(old.Shards, e.Shards...)
-			return
+			return old
 		}
 	}
 	if len(t.events) == timelineLength {
 		t.events = slices.Delete(t.events, 0, 1)
 	}
-	t.events = append(t.events, e)
+	record := &timelineRecord{e, map[int]moves.Cause{}}
+	t.events = append(t.events, record)
+	return record
 }
 
 // noteReplicas records the changes of the shard map, until ctx ends.

@@ -31,6 +31,7 @@ func TestWallClock_IsUsedOnlyForDates(t *testing.T) {
 		"node OnClock", "node addClockBase",
 		"node recoveredShards", "node PlanRecovery", "node lastWrite", "node lostByCopy", // dates of recoveries and copies
 		"node expelled", "node NotifyExpelled", // notices slow down a day after a recovery, across restarts
+		"node newEntry", "node encodeSegment", "node decodeSegment", "node ShownFrom", // the history of moves shows dates
 		"node post", // discovery shows since when an instance is unhealthy
 		"node Err",  // discovery.List.Err rounds a duration, not a date
 	}

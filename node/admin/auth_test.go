@@ -20,7 +20,7 @@ func routePermissions() map[string]admin.Permission {
 	return byPermission(map[admin.Permission]string{
 		admin.PermStatus: "GET status,GET members,GET shards,GET plan,GET events,GET startup",
 		admin.PermRead: "GET locks,GET lock-summary,GET jobs,GET schedules,GET services,GET pools,GET partitions,GET records,GET record,GET watch,GET election,GET held-jobs," +
-			"GET schedule-runs,GET unhealthy-instances,GET entity-kinds,GET entity,GET entity-messages,GET task-sets,GET tasks",
+			"GET schedule-runs,GET unhealthy-instances,GET entity-kinds,GET entity,GET entity-messages,GET task-sets,GET tasks,GET why",
 		admin.PermBackup: "POST backup,POST confirm-backup",
 		admin.PermWrite:  "PUT record,DELETE record",
 		admin.PermOperate: "POST force-release,POST request-revoke,POST forget-job,POST drain,POST undrain,POST remove,POST set-replicas," +
@@ -35,7 +35,7 @@ func routePermissions() map[string]admin.Permission {
 func screenPermissions() map[string]admin.Permission {
 	return byPermission(map[admin.Permission]string{
 		admin.PermStatus: "overview,nodes,shards,timeline",
-		admin.PermRead:   "locks,jobs,pools,cron,services,keys,record,locate,schedule,entities,entity,entity-keys,tasks,task-set,task",
+		admin.PermRead:   "locks,jobs,pools,cron,services,keys,record,locate,why,schedule,entities,entity,entity-keys,tasks,task-set,task",
 		admin.PermWrite:  "put-record,delete-record",
 		admin.PermOperate: "force-release,request-revoke,forget-job,discard-message,discard-messages,drain,undrain,remove," +
 			"put-task,delete-task,pause-task,resume-task,restart-task," +

@@ -29,6 +29,7 @@ func pages() []page {
 	return []page{
 		{homePage, "Overview", "", PermStatus, "", answer((*call).overview)},
 		{"locate", "Find a key", homePage, PermRead, "key", answer((*call).locate)},
+		{"why", "History of a key", homePage, PermRead, "key set pool", answer((*call).why)},
 		{"nodes", "Nodes", "", PermStatus, "", answer((*call).members)},
 		{"shards", "Shards", "", PermStatus, "", answer((*call).shardTable)},
 		{"locks", "Locks", "", PermRead, listParams + "waiting", answer((*call).lockTables)},

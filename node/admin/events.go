@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/cluster/moves"
 )
 
 // An Event is an entry of the timeline of the node that answered.
@@ -18,6 +19,8 @@ type Event struct {
 	Shards  []int  `json:"shards,omitempty"`
 	Text    string `json:"text"` // for people; may change
 	Warning bool   `json:"warning,omitempty"`
+	// Cause says why a shard has a new owner; see HolderChange.Cause.
+	Cause string `json:"cause,omitempty"`
 }
 
 // Events returns the recent events, newest first. Changes made through the API name keys and locks,
@@ -30,11 +33,14 @@ func (c *call) events() ([]Event, error) {
 	var events []Event
 	for _, e := range c.node.Timeline() {
 		text := describeEvent(e)
+		if cause := moves.Cause(e.Cause); cause != "" && cause != moves.Unknown {
+			text += ": " + describeCause(cause, e.Previous.Label())
+		}
 		if e.MaxDelay > 0 {
 			text += " (noticed up to " + age(seconds(e.MaxDelay)) + " late)"
 		}
 		events = append(events, Event{
-			Time: e.Time, Kind: string(e.Kind), Node: e.Member.Label(), Shards: e.Shards,
+			Time: e.Time, Kind: string(e.Kind), Node: e.Member.Label(), Shards: e.Shards, Cause: e.Cause,
 			Text: text, Warning: e.Kind == node.TimelineFailed || e.Kind == node.TimelineUnfit,
 		})
 	}

@@ -40,6 +40,7 @@ func routes() []route {
 		{get, "unhealthy-instances", PermRead, "", false, answer((*call).unhealthyInstances)},
 		{get, "task-sets", PermRead, "", false, items((*call).taskSets)},
 		{get, "tasks", PermRead, pageParams + "set failing", false, answer((*call).tasks)},
+		{get, "why", PermRead, "key set pool", false, answer((*call).why)},
 		{get, "pools", PermRead, "", false, answer((*call).pools)},
 		{get, "partitions", PermRead, "pool key", false, answer((*call).partitions)},
 		{get, "entity-kinds", PermRead, "", false, items((*call).entityKinds)},

@@ -85,7 +85,7 @@ To try the commands, start a local cluster with the dev command.`
 	section("Cluster", a.statusCommand(), a.waitCommand(), a.membersCommand(), a.shardsCommand(), a.planCommand(),
 		a.eventsCommand(), a.drainCommand(), a.undrainCommand(), a.removeCommand(), a.setReplicasCommand())
 	section("Work", a.locksCommand(), a.leaderCommand(), affectedByHold(a.jobsCommand()), a.tasksCommand(), a.poolsCommand(), affectedByHold(a.entitiesCommand()),
-		affectedByHold(a.cronCommand()), a.servicesCommand())
+		affectedByHold(a.cronCommand()), a.servicesCommand(), a.whyCommand())
 	section("Scripts", a.lockCommand(), a.onceCommand())
 	section("Records", a.getCommand(), a.putCommand(), a.deleteCommand(), a.listCommand(), a.watchCommand())
 	section("Backups", a.backupCommand(), a.inspectCommand(), a.salvageCommand(), a.restoreCommand(), a.recoverCommand(),

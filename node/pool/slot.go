@@ -113,6 +113,7 @@ func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 	defer s.running.release()
 	part := newPartition(s.id, s.shard, lock)
 	s.publish(part)
+	s.recorder().Began(s.subject(s.id), lock.Token())
 
 	select {
 	case <-assigned.Done():
@@ -122,6 +123,7 @@ func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 	case <-lock.Revoked():
 	case <-lock.Done():
 	}
+	s.recordEnd(lock)
 	part.beforeHandover.Run(lock.Context(base.InBackground(context.Background())))
 	s.markMoving()
 	part.drain()

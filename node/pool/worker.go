@@ -116,11 +116,13 @@ func (w *worker) followPlan(ctx context.Context, slots *sync.WaitGroup) {
 			cancel()
 		}
 	}()
+	earlier := w.view.Load()
 	for self := w.n.ID(); ; {
 		v := w.view.Load()
 		table, gossiped := w.expectedTable(v)
 		for index, slot := range table {
 			if id := (partitionID{len(table), index}); slot.Worker == self && retire[id] == nil {
+				w.recordAssigned(id, slot.Reason, earlier)
 				retire[id] = w.startSlot(ctx, id, slots)
 			}
 		}
@@ -131,6 +133,7 @@ func (w *worker) followPlan(ctx context.Context, slots *sync.WaitGroup) {
 				delete(retire, id)
 			}
 		}
+		earlier = v
 		if !w.awaitPlan(ctx, v, gossiped) {
 			return
 		}

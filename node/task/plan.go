@@ -103,6 +103,8 @@ func (p *plan) apply(e node.Event) (key string) {
 	if !ok {
 		return ""
 	}
+	a := taskstore.ParseAssignment(e.Record.Value)
+	p.recordLocked(key, e, a)
 	if former, ok := p.assignments[key]; ok {
 		delete(p.assignments, key)
 		p.held[former.Holder]--
@@ -111,7 +113,6 @@ func (p *plan) apply(e node.Event) (key string) {
 		}
 	}
 	if e.Type == node.EventPut {
-		a := taskstore.ParseAssignment(e.Record.Value)
 		p.assignments[key] = storedAssignment{a, e.Record.Mod}
 		p.held[a.Holder]++
 	}

@@ -54,6 +54,7 @@ func (r *run) stopLocked(cause error) {
 	r.stop = &stop{cause: cause, began: time.Now()}
 	r.stopping.Fire()
 	r.countStopLocked()
+	r.recordStopLocked()
 	if r.requests == 0 {
 		r.cancelLocked(cause)
 		return

@@ -156,6 +156,7 @@ func (s *supervisor) retire(cause error) {
 }
 
 func (s *supervisor) retireLocked(cause error) {
+	s.recordRetirementLocked(cause)
 	s.retired = true
 	if s.interrupt != nil {
 		s.interrupt()

@@ -116,6 +116,7 @@ func (w *worker) authorize(r *run) (node.Token, *node.Lock, error) {
 	if err != nil {
 		return 0, nil, err
 	}
+	r.recordGrant(lock)
 	w.yieldOnRevoke(r, lock)
 	w.completeMove(r)
 	return lock.Token(), lock, nil
@@ -149,6 +150,7 @@ func (w *worker) lockKey(ctx context.Context, s *supervisor) (*node.Lock, error)
 func (w *worker) yieldOnRevoke(r *run, lock *node.Lock) {
 	w.background.Go(func() { // Stops with the run's context.
 		if syncx.Await(r.ctx, lock.Revoked()) == nil && syncx.Await(r.ctx, w.member.Session().Done()) == nil {
+			r.supervisor.recordLoss()
 			r.supervisor.retire(node.ErrHandedOver)
 		}
 	})

@@ -98,6 +98,9 @@ func (rt *Runtime) FlushLog() {
 	rt.lines.Wait()
 }
 
+// AwaitLog waits until the queue of Log is empty, for a second at most.
+func (rt *Runtime) AwaitLog() { rt.lines.Wait() }
+
 // LogRepeats logs the summaries of rate-limited lines until Ctx ends.
 func (rt *Runtime) LogRepeats() {
 	t := time.NewTicker(logbridge.FlushEvery)

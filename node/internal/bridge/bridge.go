@@ -15,6 +15,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/client/call"
 	"github.com/oarlock/oarlock/node/internal/client/forward"
 	"github.com/oarlock/oarlock/node/internal/client/ratelimit"
+	"github.com/oarlock/oarlock/node/internal/cluster/moves"
 	"github.com/oarlock/oarlock/node/internal/cluster/pace"
 )
 
@@ -42,6 +43,7 @@ type Parts struct {
 	Calls      *call.Service
 	Forwards   *forward.Service
 	RateLimits *ratelimit.Service
+	Moves      *moves.Recorder
 	States     *sync.Map // see State
 }
 

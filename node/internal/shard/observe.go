@@ -13,6 +13,7 @@ func (o *Ownership) announce(previous fsm.Claim) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.announced = o.endedAt.Load() == 0
+	o.recordBeginLocked(previous)
 	switch {
 	case !o.announced:
 	case previous.Node == "":
@@ -26,6 +27,7 @@ func (o *Ownership) announce(previous fsm.Claim) {
 
 // announceEndLocked tells the observers why the ownership has ended.
 func (o *Ownership) announceEndLocked(cause error, leaseValid bool) {
+	o.recordEndLocked(cause, leaseValid)
 	if !o.announced || !o.rt.Observers.Any() {
 		return
 	}

@@ -12,7 +12,7 @@ import (
 type Store interface {
 	// Get reads a record from the owner, or returns base.ErrNotFound.
 	Get(ctx context.Context, key string) (Record, error)
-	// List reads all records at one revision from the owner.
+	// List reads all records but the history of moves, at one revision from the owner.
 	List(ctx context.Context) ([]Record, error)
 	// Watch yields the records under prefix and then every new value. It ends on any error.
 	Watch(ctx context.Context, prefix string) iter.Seq[Record]

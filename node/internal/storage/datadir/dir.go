@@ -56,6 +56,8 @@ type Dir struct {
 	opened State                 // the state with which this incarnation began
 	saved  atomic.Pointer[State] // the state on disk; reading it never waits for the disk
 
+	lastExit Exit // as this incarnation found it
+
 	mu      syncx.Mutex // guards the fields below, and orders saves; held while writing
 	state   State
 	unknown jsonfields.Unknown // what a newer binary added to node.json; save keeps it
@@ -141,6 +143,8 @@ func (d *Dir) beginIncarnation(e *env.Env, maxFormat uint32) error {
 		return fmt.Errorf("%w: Config.Dir = %q is missing writes that the node has acknowledged: start as a new node with an empty directory", base.ErrInvalidDir, d.dir)
 	}
 	d.state.Incarnation++
+	d.lastExit = d.state.Exit
+	d.state.Exit = Exit{Incarnation: d.state.Incarnation}
 	others, err := d.acquireRunLock()
 	if err != nil {
 		return d.unwritableError(err)

@@ -44,6 +44,8 @@ type State struct {
 	New bool `json:"new,omitempty"`
 	// ClusterName is Config.ClusterName at the last start.
 	ClusterName string `json:"cluster_name,omitempty"`
+	// Exit says how the latest process ends.
+	Exit Exit `json:"exit,omitzero"`
 	// Recovery is what the node has stored for the recovery of stopped shards, from format 6 on.
 	Recovery Recovery `json:"recovery,omitzero"`
 	// RecoveryNotes and SpareNotes are outside Recovery, because release 0.6.0 preserves only unknown

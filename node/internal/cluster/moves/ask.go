@@ -1,0 +1,131 @@
+package moves
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// Topic is the topic of Node.Ask under which a node describes its holds.
+const Topic = "oarlock/moves"
+
+// maxSelectors is how many subjects fit into a question.
+const maxSelectors = 1024
+
+// A question asks a node about some subjects.
+type question struct {
+	// Ends asks why the selected holds have ended.
+	Ends []selector `json:"ends,omitempty"`
+	// Entries asks for the latest entries, which may not be stored yet. The node first waits for their causes.
+	Entries []selector `json:"entries,omitempty"`
+}
+
+// A selector selects a node's last hold of a subject with a token below a limit. The key is bytes, because
+// JSON would alter a string that is not UTF-8.
+type selector struct {
+	Kind  Kind      `json:"kind"`
+	Name  string    `json:"name,omitempty"`
+	Key   []byte    `json:"key"`
+	Below fsm.Token `json:"below"`
+}
+
+func (s Subject) below(token fsm.Token) selector {
+	return selector{s.Kind, s.Name, []byte(s.Key), token}
+}
+
+func (s selector) subject() Subject { return Subject{s.Kind, s.Name, string(s.Key)} }
+
+// stillHeld stands for a cause if the node has not yet noticed the end of its hold.
+const stillHeld Cause = "held"
+
+// An answer has an element for each selector. The element is zero if the process knows nothing.
+type answer struct {
+	Ends    []Cause `json:"ends,omitempty"`
+	Entries []Entry `json:"entries,omitempty"`
+
+	Incarnation uint64        `json:"incarnation"`
+	Uptime      time.Duration `json:"uptime"`
+	LastExit    Cause         `json:"last_exit"` // how the node's previous process ended
+}
+
+// Answer answers a question under Topic.
+func (r *Recorder) Answer(ctx context.Context, _ string, body []byte) ([]byte, error) {
+	var q question
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, fmt.Errorf("decode a question about moves: %w", err)
+	}
+	return json.Marshal(r.answer(ctx, q))
+}
+
+func (r *Recorder) answer(ctx context.Context, q question) answer {
+	a := answer{Incarnation: r.rt.ID.Incarnation, Uptime: r.peers.Age(), LastExit: r.lastExit()}
+	for _, s := range q.Ends {
+		a.Ends = append(a.Ends, r.endOf(s))
+	}
+	for _, s := range q.Entries {
+		a.Entries = append(a.Entries, r.entryOf(ctx, s))
+	}
+	return a
+}
+
+func (r *Recorder) lastExit() Cause {
+	switch graceful, known := r.dir.LastExit(); {
+	case !known:
+		return Unknown
+	case graceful:
+		return Shutdown
+	}
+	return Crash
+}
+
+func (r *Recorder) endOf(s selector) Cause {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch h := r.latestLocked(s.subject(), s.Below); {
+	case h == nil:
+		return ""
+	case h.end == "":
+		return stillHeld
+	default:
+		return h.end
+	}
+}
+
+func (r *Recorder) entryOf(ctx context.Context, s selector) Entry {
+	e := r.restarts.latest(s.subject())
+	r.await(ctx, func() bool {
+		h := r.latestLocked(s.subject(), s.Below)
+		if h == nil {
+			return true
+		}
+		e = h.Entry
+		return !h.pending
+	})
+	return e
+}
+
+// ask puts a question to a node. It returns errors.ErrUnsupported if the node's release records no moves.
+func (r *Recorder) ask(ctx context.Context, node string, q question) (answer, error) {
+	if node == r.rt.ID.Node {
+		return r.answer(ctx, q), nil
+	}
+	body, _ := json.Marshal(q) // Strings, bytes and integers always encode.
+	request, reply := &wire.AskRequest{Header: r.peers.Header(), To: node, Topic: []byte(Topic), Body: body}, &wire.AskReply{}
+	switch err := r.peers.CallBriefly(ctx, node, wire.MethodAsk, request, reply); {
+	case peer.UnknownMethod(err), err == nil && !reply.GetFound():
+		return answer{}, errors.ErrUnsupported
+	case err != nil:
+		return answer{}, err
+	}
+	var a answer
+	if json.Unmarshal(reply.GetBody(), &a) != nil || len(a.Ends) != len(q.Ends) || len(a.Entries) != len(q.Entries) {
+		return answer{}, fmt.Errorf("the answer about moves is %.100q", reply.GetBody())
+	}
+	return a, nil
+}
