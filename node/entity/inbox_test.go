@@ -51,3 +51,25 @@ func TestInbox_RetriesDoNotStarve(t *testing.T) {
 		}
 	})
 }
+
+// The messages of one handler go to their receiver in one delivery, so that no retry comes between them.
+func TestOutbox_Post_IsAtomic(t *testing.T) {
+	setup{}.run(t, func(t *testing.T, r *rig) {
+		const slow = 5 * time.Second
+		for i := range 10 {
+			r.do(fmt.Sprint(i), r.send("b", steps(sleep(slow), add(-100))))
+		}
+		time.Sleep(12 * slow)
+		// The messages to other keys give the first delivery time to start.
+		sends := []script{r.send("b", add(1))}
+		for i := range maxSends - 2 {
+			sends = append(sends, r.send(fmt.Sprint("other-", i), read))
+		}
+		sends = append(sends, r.send("b", add(1)))
+		for round := range 10 {
+			r.do("healthy", steps(sends...))
+			r.await("b", account{Balance: 2 * (round + 1)}, slow+time.Second)
+			time.Sleep(time.Second)
+		}
+	})
+}

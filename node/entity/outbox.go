@@ -78,6 +78,7 @@ func newOutbox(t *ownership) *outbox {
 func (o *outbox) load() error {
 	t := o.t
 	prefix := t.keys.Outbox(t.schedule.bucket)
+	var page []*queuedMessage
 	for r, err := range records(t.life, t.shard, prefix, endOf(prefix), indexPage) {
 		if err != nil {
 			return err
@@ -85,9 +86,14 @@ func (o *outbox) load() error {
 		if m, err := decodeMessage(r); err != nil {
 			t.log.Error("cannot read a message", "err", err)
 		} else if m.Tenure != t.id && t.contains(string(m.Origin.Key)) {
-			o.add(&queuedMessage{Message: m})
+			page = append(page, &queuedMessage{Message: m})
+		}
+		if len(page) == indexPage {
+			o.add(page)
+			page = nil
 		}
 	}
+	o.add(page)
 	o.loaded.Fire()
 	return nil
 }
@@ -109,16 +115,30 @@ func (o *outbox) has(key pairKey) bool {
 
 // post queues the messages of a write that has ended with err.
 func (o *outbox) post(sent []*pb.Message, base node.Revision, err error) {
-	if err == nil || errors.Is(err, node.ErrUnknown) {
-		for _, m := range sent {
-			o.add(&queuedMessage{Message: m, uncertain: err != nil, base: base})
-		}
+	if err != nil && !errors.Is(err, node.ErrUnknown) {
+		return
+	}
+	var queued []*queuedMessage
+	for _, m := range sent {
+		queued = append(queued, &queuedMessage{Message: m, uncertain: err != nil, base: base})
+	}
+	o.add(queued)
+}
+
+// add queues the messages in one step. A delivery that began after the first message would leave the
+// others to a second delivery, which can wait behind another slow retry at the receiver.
+func (o *outbox) add(messages []*queuedMessage) {
+	if len(messages) == 0 {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, m := range messages {
+		o.addLocked(m)
 	}
 }
 
-func (o *outbox) add(m *queuedMessage) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+func (o *outbox) addLocked(m *queuedMessage) {
 	if o.pairs == nil || o.found[receiptOf(m.Origin)] {
 		return
 	}
