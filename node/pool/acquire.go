@@ -178,10 +178,16 @@ func (s *slot) raiseFloor(ctx context.Context) (floor, error) {
 
 func (s *slot) checkFloor(ctx context.Context, prepared *preparation) error {
 	stored, err := s.shardState.floor.Do(ctx, func() (floor, error) { return s.readFloor(ctx) })
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case stored.size > s.id.size:
+	}
+	return stored.check(s.id.size, prepared)
+}
+
+// check is step 4 for a partition of the given size.
+func (stored floor) check(size int, prepared *preparation) error {
+	switch {
+	case stored.size > size:
 		return errSuperseded
 	case prepared != nil && stored != prepared.floor:
 		prepared.outdated.Store(true)
