@@ -264,7 +264,7 @@ var features = map[string][]string{
 	"node/internal/definitions": {"base", "bridge"},
 
 	// This is no part of a node, but what app and cli share.
-	"node/internal/service": {"base", "bridge", "base/printable", "service/settings", "storage/datadir"},
+	"node/internal/service": {"base", "bridge", "base/printable", "base/syncx", "service/settings", "storage/datadir"},
 }
 
 // levelOf returns the level of a package, or -1.

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/service/settings"
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 )
@@ -59,31 +60,43 @@ func (m machine) awaitAddress(ctx context.Context, c node.Config) net.IP {
 	mayRunAlone := c.Bootstrap == 1 || previous != ""
 	began := time.Now()
 	var warned time.Time
-	for pause := firstSeedPause; ; pause = min(2*pause, maxSeedPause) {
-		sources, err := m.sourceAddresses(ctx, c)
-		if err != nil { // A member rejoins through its last known peers if the seeds are gone.
-			toPeers, _ := m.sourcesFor(ctx, peers)
-			sources = append(sources, toPeers...)
-		}
-		own, _ := m.addresses() // node.Open reports this error.
-		// A seed without a route may need an address that the machine has yet to get.
-		noChoice := countGlobal(own) == 1 && !errors.Is(err, errNoRoute)
-		if err == nil || noChoice || slices.ContainsFunc(sources, net.IP.IsGlobalUnicast) {
-			return pickAddress(sources, err == nil, own)
+	var pause time.Duration
+	for {
+		ip, err := m.findAddress(ctx, c, peers)
+		if err == nil {
+			return ip
 		}
 		if mayRunAlone && time.Since(began) >= loneSeedWait {
+			own, _ := m.addresses() // node.Open reports this error.
 			return pickWithoutSeed(previous, own)
 		}
 		if time.Since(warned) >= seedWarningInterval {
 			warned = time.Now()
 			log.Warn("waiting for a seed to choose this node's address: set --advertise or Config.Advertise to start without a seed", "err", err)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		pause = syncx.Backoff(pause, firstSeedPause, maxSeedPause)
+		if !syncx.Sleep(ctx, pause) {
 			return nil
 		}
 	}
+}
+
+// findAddress returns the seeds' error only if a later answer of the seeds could change the choice.
+func (m machine) findAddress(ctx context.Context, c node.Config, peers []string) (net.IP, error) {
+	sources, err := m.sourceAddresses(ctx, c)
+	own, _ := m.addresses() // node.Open reports this error.
+	if err == nil {
+		return pickAddress(sources, true, own), nil
+	}
+	// A member rejoins through its last known peers if the seeds are gone.
+	toPeers, _ := m.sourcesFor(ctx, peers)
+	sources = append(sources, toPeers...)
+	// A seed without a route may need an address that the machine has yet to get.
+	noChoice := countGlobal(own) == 1 && !errors.Is(err, errNoRoute)
+	if noChoice || slices.ContainsFunc(sources, net.IP.IsGlobalUnicast) {
+		return pickAddress(sources, false, own), nil
+	}
+	return nil, err
 }
 
 // sourceAddresses returns the local addresses from which the seeds are reached, and the errors of the
