@@ -47,6 +47,7 @@ func (s *Service) awaitPeers(ctx context.Context) {
 	nodes := s.Cluster.Nodes()
 	check := owner.RestartCheck{Nodes: len(nodes)}
 	asked, answered := map[string]bool{}, 0
+	stored := s.storedReplicas()
 	var led []int
 	answers := make(chan restartAnswer)
 	seeking := s.Peers.Gossip.Sought() // The seeds may lead to members that this node has never met.
@@ -68,7 +69,7 @@ func (s *Service) awaitPeers(ctx context.Context) {
 			if a.running && slices.Contains(nodes, a.node) {
 				check.Running++
 				led = append(led, a.led...)
-				check.GroupsLed = s.coversOwnGroups(led)
+				check.GroupsLed = covers(led, stored)
 			}
 		case <-seeking:
 			seeking = nil
@@ -79,15 +80,23 @@ func (s *Service) awaitPeers(ctx context.Context) {
 	}
 }
 
-// coversOwnGroups reports whether the shards include all of which this node stores a replica. The layouts
+// storedReplicas returns the replicas that will restart, or nil if they cannot be listed. The layouts
 // would not do, because a replica that is no longer wanted also restarts, and may still vote.
-func (s *Service) coversOwnGroups(shards []int) bool {
+func (s *Service) storedReplicas() []raft.Replica {
 	if s.Raft == nil {
-		return false
+		return nil
 	}
 	stored, err := s.Raft.Found()
+	if err != nil {
+		return nil
+	}
+	return stored
+}
+
+// covers reports whether there are replicas, and all of them belong to the shards.
+func covers(shards []int, replicas []raft.Replica) bool {
 	uncovered := func(r raft.Replica) bool { return !slices.Contains(shards, int(r.Shard)) }
-	return err == nil && len(stored) > 0 && !slices.ContainsFunc(stored, uncovered)
+	return len(replicas) > 0 && !slices.ContainsFunc(replicas, uncovered)
 }
 
 // ping answers with the shards in which this node leads, or hears from a leader.
