@@ -100,16 +100,16 @@ func TestWriteGoldenCluster(t *testing.T) {
 	acked.JobToken = c.Must(2, protocol.Request{Op: "begin-job", Key: runningJob}).Number
 	fill(10)
 	backup := takeBackup(t, c, 0)
-	for i := range goldenNodes {
+	writeGolden(t, version, "cluster.backup", backup)
+	writeGolden(t, version, "cluster.zip", killAndArchive(t, c, acked))
+}
+
+func killAndArchive(t *testing.T, c *rig.Cluster, acked acknowledged) []byte {
+	t.Helper()
+	for i := range c.Len() {
 		c.Kill(i)
 	}
 	acked.Killed = time.Now().UTC()
-	writeGolden(t, version, "cluster.backup", backup)
-	writeGolden(t, version, "cluster.zip", archive(t, c, acked))
-}
-
-func archive(t *testing.T, c *rig.Cluster, acked acknowledged) []byte {
-	t.Helper()
 	dir := t.TempDir()
 	b, err := json.Marshal(acked)
 	err = errors.Join(err, os.WriteFile(filepath.Join(dir, "acknowledged.json"), b, 0o644))

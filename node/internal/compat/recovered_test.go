@@ -51,11 +51,7 @@ func TestWriteGoldenRecoveredCluster(t *testing.T) {
 	for _, key := range d.keys {
 		acked.Records[key] = write{key, c.Must(0, protocol.Request{Op: "get", Key: key}).Number}
 	}
-	for i := range c.Len() {
-		c.Kill(i)
-	}
-	acked.Killed = time.Now().UTC()
-	writeGolden(t, version, "recovered.zip", archive(t, c, acked))
+	writeGolden(t, version, "recovered.zip", killAndArchive(t, c, acked))
 }
 
 // Shards that a release has recovered keep their records, their base, and the hold on their jobs.

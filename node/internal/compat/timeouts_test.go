@@ -44,11 +44,7 @@ func TestWriteGoldenSlowCluster(t *testing.T) {
 		acked.Records[put.Key] = write{put.Value, c.Must(0, put).Number}
 	}
 	c.Must(1, protocol.Request{Op: "check", Key: heldLock, Token: acked.LockToken})
-	for i := range c.Len() {
-		c.Kill(i)
-	}
-	acked.Killed = time.Now().UTC()
-	writeGolden(t, version, "slow.zip", archive(t, c, acked))
+	writeGolden(t, version, "slow.zip", killAndArchive(t, c, acked))
 }
 
 // Nodes with the default timeouts wait out the longer lease and TTL that a release has logged.
