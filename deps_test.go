@@ -220,7 +220,7 @@ var levels = [][]string{
 	{"base", "shard/query"},
 	{"base/hold", "client/retry", "storage/datadir"},
 	{"base/callctx", "storage/disk", "cluster/peer"},
-	{"cluster/pace"},
+	{"cluster/pace", "cluster/fitness/work"},
 	{"shard/commit", "cluster/topology", "cluster/bootstrap", "cluster/fitness"},
 	{"shard/expiry", "shard/waiters", "cluster/moves"},
 	{"shard"},
@@ -249,10 +249,10 @@ var features = map[string][]string{
 	"node/fence":     nil,
 	"node/ids":       nil,
 	"node/limit":     {"bridge", "client/gcra", "client/ratelimit"},
-	"node/metrics":   {"base", "bridge", "base/printable", "client/forward/hop"},
+	"node/metrics":   {"base", "bridge", "base/printable", "client/forward/hop", "cluster/fitness/work"},
 	"node/nodetest":  {"storage/datadir", "env"}, // Package env has the tests' inspector.
-	"node/pool":      {"cluster/moves", "roster", "definitions", "base", "bridge", "client/call", "client/router", "cluster/assign", "base/syncx"},
-	"node/task":      {"cluster/moves", "roster", "taskstore", "definitions", "base", "bridge", "client/call", "client/forward/inflight", "cluster/assign", "base/codec", "base/hold", "base/keyspace", "base/printable", "base/syncx"},
+	"node/pool":      {"cluster/moves", "roster", "definitions", "base", "bridge", "client/call", "client/router", "cluster/assign", "cluster/fitness/work", "base/syncx"},
+	"node/task":      {"cluster/moves", "roster", "taskstore", "definitions", "base", "bridge", "client/call", "client/forward/inflight", "cluster/assign", "cluster/fitness/work", "base/codec", "base/hold", "base/keyspace", "base/printable", "base/syncx"},
 
 	// This is what task and pool share.
 	"node/internal/roster": {"bridge", "base/syncx", "cluster/assign"},

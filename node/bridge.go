@@ -16,7 +16,7 @@ import (
 func init() {
 	bridge.Of = func(x bridge.Node) bridge.Parts {
 		n := x.(*Node)
-		return bridge.Parts{Runtime: n.rt, Pace: n.net.pace, Gossip: n.peers.Gossip, Calls: n.calls, Forwards: n.forwards, RateLimits: n.rateLimits, Moves: n.moves, States: &n.featureStates}
+		return bridge.Parts{Runtime: n.rt, Pace: n.net.pace, Work: n.net.fitness.Work, Gossip: n.peers.Gossip, Calls: n.calls, Forwards: n.forwards, RateLimits: n.rateLimits, Moves: n.moves, States: &n.featureStates}
 	}
 	bridge.OpenGuest = func(ctx context.Context, name string, c bridge.Config) (bridge.Node, error) {
 		return openAs(ctx, c.(Config), name)

@@ -242,6 +242,10 @@ type Config struct {
 	// means 5 s. After the timeout, the node gives up the shards that it owns so that other nodes
 	// can serve them, and it owns none until the disk recovers.
 	StallTimeout time.Duration
+	// IgnoreFailingWork keeps tasks, partitions and shards on this node although their runs fail here and
+	// work on its peers. /readyz and /startupz then do not wait for a run to work either. The node still
+	// reports its runs to its peers and to [Node.Health]. See [UnfitWork].
+	IgnoreFailingWork bool
 	// MaxFormat holds the cluster at this format version, so that an upgrade can be rolled back.
 	// Zero means no limit: the cluster moves to a newer format as soon as every node with replicas
 	// supports it, and older binaries cannot run after that. One node with replicas is enough to
@@ -295,6 +299,7 @@ func (c Config) settings(ceilings timing.Timeouts) base.Config {
 		LoopbackOnly:      !c.allowsRemote(),
 		NoReplicas:        c.NoReplicas,
 		MaxMoves:          c.MaxMoves,
+		IgnoreFailingWork: c.IgnoreFailingWork,
 		History:           c.History,
 		HistoryBytes:      c.HistoryBytes,
 		MaxFormat:         c.MaxFormat,

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -9,10 +10,28 @@ import (
 
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 )
 
 // warningsTopic is the topic under which a node answers with its ownWarnings, as a JSON array.
 const warningsTopic = "oarlock/warnings"
+
+// judgeWork adds the nodes that are UnfitWork, and the sets that fail everywhere, to an otherwise complete
+// verdict.
+func (h *Health) judgeWork(failing []work.Name) {
+	for _, m := range h.Members {
+		if m.Unfit == UnfitWork && m.State != MemberFailed {
+			h.Problems = append(h.Problems, fmt.Sprintf("node %s is unfit for work: %s", m.Label(), m.Unfit.Describe()))
+		}
+	}
+	parts := map[base.WorkKind]string{base.WorkOwn: "shards", base.WorkPool: "partitions"}
+	for _, set := range failing {
+		h.Problems = append(h.Problems, fmt.Sprintf("all %s of %v keep failing", cmp.Or(parts[set.Kind], "keys"), set))
+	}
+	if h.Verdict == VerdictHealthy && len(h.Problems) > 0 {
+		h.Verdict, h.OnlyWorkFails = VerdictDegraded, true
+	}
+}
 
 // ownWarnings describes the work that keeps failing on this node, and replicas that are too large for
 // its shutdown. Neither changes the verdict, because a rollout that waits for a healthy cluster may

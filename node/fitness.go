@@ -20,6 +20,10 @@ const (
 	UnfitLeases   UnfitReason = "leases"
 	UnfitFullDisk UnfitReason = "full_disk"
 	UnfitBusy     UnfitReason = "busy"
+	// UnfitWork means that most keys of a task set, or most callbacks of a pool or of [Node.Own], kept
+	// failing on the node and then worked on its peers. The node is fit again after a successful trial of
+	// one key, partition or shard. See [Config.IgnoreFailingWork] and docs/failing-work.md.
+	UnfitWork UnfitReason = "work"
 )
 
 // Describe returns a clause about the node, such as "its disk is nearly full". The text is for
@@ -38,6 +42,8 @@ func (r UnfitReason) Describe() string {
 		return "its leases keep expiring"
 	case UnfitBusy:
 		return "its process is busy"
+	case UnfitWork:
+		return "its work fails, but succeeds on other nodes"
 	case UnfitFullDisk:
 		return "its disk is nearly full"
 	}
@@ -52,7 +58,7 @@ func unfitReason(r fitness.Reason) UnfitReason {
 	names := [...]UnfitReason{
 		fitness.Restarts: UnfitRestarts, fitness.Pauses: UnfitPauses, fitness.Network: UnfitNetwork,
 		fitness.SlowDisk: UnfitSlowDisk, fitness.Leases: UnfitLeases, fitness.FullDisk: UnfitFullDisk,
-		fitness.Busy: UnfitBusy,
+		fitness.Busy: UnfitBusy, fitness.Work: UnfitWork,
 	}
 	if int(r) >= len(names) {
 		return "other" // The reason is from a later release.

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 )
 
@@ -45,6 +46,11 @@ import (
 // that [Config.Join] names. Otherwise the first pod waits forever for pods that are never started.
 //
 // # Rollouts
+//
+// /readyz and /startupz wait until one run of each task set, of each pool and of [Node.Own] has lasted
+// about 10 s or returned nil, so that the rollout of a broken release halts. They do not wait if the
+// process has had no such work and is due none, or if no peer has working runs. Once a probe has passed,
+// failing work never fails it again. See [Config.IgnoreFailingWork].
 //
 // A request to /startupz blocks for up to 10 s. It waits until every shard has an owner that all
 // running voters follow or, after the node has run for 5 min, until any shard has an owner.
@@ -127,7 +133,10 @@ func (n *Node) checkReady(ctx context.Context) error {
 	if err := n.lag.Check(); err != nil {
 		return err
 	}
-	return n.checkNewcomer(ctx)
+	if err := n.checkNewcomer(ctx); err != nil {
+		return err
+	}
+	return n.net.fitness.Work.CheckGate(ctx, work.Ready)
 }
 
 // caughtUp returns nil once the node belongs to a cluster and every local replica has caught up

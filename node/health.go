@@ -24,7 +24,8 @@ const (
 	VerdictHealthy Verdict = "healthy"
 	// VerdictDegraded means that every shard has an owner, but a node with replicas is down, is unfit,
 	// lags or has a disk problem, or some node reports a [Node.CertificateError], [Node.BadValues] or an
-	// entity that is stuck.
+	// entity that is stuck. It also means that any node is [UnfitWork], or that all of the several keys
+	// of a task set keep failing, or all callbacks of a pool or of [Node.Own] on several nodes.
 	VerdictDegraded Verdict = "degraded"
 	// VerdictUnavailable means that the owner of some shard did not answer, or that this node
 	// belongs to no cluster.
@@ -44,6 +45,9 @@ type Health struct {
 	Problems, Warnings []string
 	Members            []MemberHealth // sorted by name
 	Shards             []ShardHealth  // by number, starting with the system shard
+	// OnlyWorkFails means that the cluster is degraded for no other reason than failing tasks or callbacks.
+	// It is then safe to restart a node, for example with the fix.
+	OnlyWorkFails bool
 }
 
 // MemberHealth describes a node and its part in the cluster.
@@ -159,6 +163,7 @@ func (n *Node) Health(ctx context.Context) (Health, error) {
 	if len(problems) > 0 && h.Verdict == VerdictHealthy {
 		h.Verdict = VerdictDegraded
 	}
+	h.judgeWork(n.net.fitness.Work.FailingEverywhere(ctx))
 	h.Warnings = append(h.Warnings, n.memberWarnings(ctx)...)
 	for _, foreign := range cl.Foreign() {
 		h.Warnings = append(h.Warnings, "gossip sees a node of another cluster: "+foreign)
@@ -272,6 +277,9 @@ func (h *Health) judge() {
 		h.Verdict = VerdictUnavailable
 	}
 	for _, m := range h.Members {
+		if m.Unfit == UnfitWork { // judgeWork reports that.
+			m.Unfit = ""
+		}
 		if trouble := m.trouble(); trouble != "" && m.Replicas > 0 {
 			h.Problems = append(h.Problems, fmt.Sprintf("node %s %s", m.Label(), trouble))
 		} else if m.Unfit != "" && m.State != MemberFailed {

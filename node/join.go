@@ -7,6 +7,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/cluster/reconcile"
 	"github.com/oarlock/oarlock/node/internal/raft"
 	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
@@ -72,6 +73,8 @@ func (n *Node) join(plan *wire.Plan) error {
 	}
 
 	n.peers.SetCluster(plan.GetCluster(), plan.GetFormat())
+	defer n.net.fitness.Work.Expect()()
+	n.net.fitness.Work.Attach(work.Shards, cl.balancer.Placement())
 	n.cluster.Store(cl)
 	n.life.mu.Lock()
 	n.life.state = max(n.life.state, StateRunning)

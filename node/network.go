@@ -14,6 +14,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/client/forward"
 	"github.com/oarlock/oarlock/node/internal/cluster/bootstrap"
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/cluster/pace"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/logbridge"
@@ -90,6 +91,9 @@ func (n *Node) openNetwork(ctx context.Context) error {
 	n.net.pace = pace.New(n.rt, n.peers, &n.store.Syncs, n.replicaGroups)
 	n.net.fitness = fitness.New(n.rt, n.peers, n.store, n.net.pace, 2*probeTimeout)
 	if _, err := n.Answer(fitness.Topic, n.net.fitness.Answer); err != nil {
+		return err
+	}
+	if _, err := n.Answer(work.Topic, n.net.fitness.Work.Answer); err != nil {
 		return err
 	}
 	if _, err := n.Answer(warningsTopic, n.answerWarnings); err != nil {

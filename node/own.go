@@ -6,6 +6,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/hold"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/shard"
 )
 
@@ -126,10 +127,9 @@ func (o Ownership) Context(parent context.Context) context.Context {
 // If fn returns nil, it is not run again under the same token. A shard may keep its token for
 // weeks, so recurring work should loop until the context ends.
 //
-// If fn returns an error, it is run again after a random backoff of up to 10 s. A shard does not move
-// because its fn fails or hangs, so put a timeout on everything that fn calls. If the fault is
-// local to this node, such as a database that only this node cannot reach, cancel ctx. Other nodes
-// then take over the shards within seconds.
+// If fn returns an error, it is run again after a random backoff of up to 10 s. If fn keeps failing
+// for most of this node's shards while it works on a peer, those shards move; see [UnfitWork]. A shard
+// does not move because its fn hangs, so put a timeout on everything that fn calls.
 //
 // Own does not recover a panic in fn. The next owner will reach the same data and panic too, until
 // no process is left, so recover around each unit of work, such as each customer.
@@ -161,7 +161,9 @@ func (n *Node) Own(ctx context.Context, opts *OwnOptions, fn func(context.Contex
 		}
 		return nil
 	}
-	return n.workers.Run(ctx, opts.Max, userShards, func(ctx context.Context, o *shard.Ownership) error {
+	set, leave := n.net.fitness.Work.JoinCallbacks(ctx, work.Name{Kind: base.WorkOwn}, work.Shards)
+	defer leave()
+	return n.workers.Run(ctx, set, opts.Max, userShards, func(ctx context.Context, o *shard.Ownership) error {
 		return fn(ctx, Ownership{o, n})
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 )
 
 // Time limits of the /startupz probe.
@@ -43,7 +44,10 @@ func (n *Node) CheckStartup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return n.checkReplicated(ctx, preserved)
+	if err := n.checkReplicated(ctx, preserved); err != nil {
+		return err
+	}
+	return n.net.fitness.Work.CheckGate(ctx, work.Startup)
 }
 
 // preservedShards returns the stopped shards that need not keep a new node from serving the other shards,

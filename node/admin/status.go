@@ -23,6 +23,8 @@ type Status struct {
 	FailureTolerance int          `json:"failure_tolerance"`
 	Problems         []string     `json:"problems,omitempty"`
 	Warnings         []string     `json:"warnings,omitempty"`
+	// OnlyWorkFails is [node.Health.OnlyWorkFails].
+	OnlyWorkFails bool `json:"only_work_fails,omitempty"`
 
 	Cluster     string `json:"cluster"` // UUID
 	ClusterName string `json:"cluster_name,omitempty"`
@@ -152,7 +154,7 @@ func (c *call) statusOf(h node.Health) Status {
 	local := c.node.Status()
 	s := Status{
 		Verdict: h.Verdict, Healthy: h.Verdict == node.VerdictHealthy, FailureTolerance: h.FailureTolerance,
-		Problems: h.Problems, Warnings: h.Warnings, Members: membersOf(h), Replicas: h.Replicas,
+		Problems: h.Problems, Warnings: h.Warnings, Members: membersOf(h), Replicas: h.Replicas, OnlyWorkFails: h.OnlyWorkFails,
 		Cluster: local.Cluster, ClusterName: local.ClusterName, Node: local.Name, Format: local.FormatInUse,
 		JobsHeld: local.JobsHeld, Pending: local.Pending, Recovered: local.Recovered,
 		Failover: seconds(local.Failover.Time), FailoverCause: local.Failover.Cause,

@@ -28,6 +28,10 @@ func (a *app) waitCommand() *cobra.Command {
 has to move. After a restart, point --url at the restarted node. A node that does
 not answer yet is tried again. Without --timeout, the command waits indefinitely.
 
+The command also waits until the node's tasks and callbacks work, if they work
+on a peer. Work that fails on other nodes does not delay it, so that a fix can
+be rolled out.
+
 If --url has several nodes, each of them that answers must have caught up.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}, func(r *run) error {
@@ -81,7 +85,7 @@ func (r *run) settled(availableOnly bool) (s admin.Status, silent []string, err 
 		return s, nil, err
 	case availableOnly && s.Verdict != node.VerdictUnavailable:
 		return s, nil, nil
-	case !s.Healthy:
+	case !s.Healthy && !s.OnlyWorkFails:
 		return s, nil, fmt.Errorf("%w: %s", &verdictError{s.Verdict}, joinSome(s.Problems, 1))
 	}
 	for _, c := range r.clients {

@@ -94,6 +94,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	view := local{Status: c.n.Status(), Stats: c.n.Stats(), badValues: c.n.BadValues(), certificate: c.n.CertificateError()}
 	view.failures = failedWorkOf(c.n)
+	view.sets = bridge.Of(c.n).Work.Summaries()
 	view.tasks = c.taskSets.read(c.n)
 	for _, f := range statusFamilies() {
 		f.collect(ch, view)

@@ -8,6 +8,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
 	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 )
 
 // local is what a node knows without asking its disk or other nodes.
@@ -17,6 +18,7 @@ type local struct {
 	badValues   []node.BadValue
 	certificate error
 	failures    []failedWork
+	sets        []work.Summary
 	tasks       []bridge.TaskStats
 }
 
@@ -78,6 +80,8 @@ func statusFamilies() []statusFamily {
 		shards("oarlock_shards_waiting", "Shards of this node for which an Own callback cannot start.", func(s node.ShardStatus) bool { return s.Waits }),
 
 		byWork(gauge("oarlock_work_failing", "Callbacks and tasks that keep failing on this node.", "kind", "name"), func(w failedWork) int { return w.failing }),
+		bySet(gauge("oarlock_work_working", "Keys, partitions and shards on this node whose run has lasted 10 s or returned nil.", "kind", "name"), func(s work.Summary) int { return s.Working }),
+		bySet(gauge("oarlock_work_awaited", "1 while this node's probes fail because no run has worked yet.", "kind", "name"), awaited),
 		byWork(counter("oarlock_work_failures_total", "Runs of callbacks and tasks that failed.", "kind", "name"), func(w failedWork) uint64 { return w.total }),
 
 		{gauge("oarlock_tasks", "Tasks on this node.", "set", "state"), taskStates},

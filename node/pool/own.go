@@ -37,9 +37,9 @@ import (
 // # Results of fn
 //
 // If fn returns nil, it is not run again under the same token, and the node keeps the partition. If
-// fn returns an error, it is run again after a backoff of 100 ms to 10 s. A partition does not move
-// because its fn fails or hangs. If the fault is local to this node, cancel ctx and end the
-// handlers and Serve calls. The other workers then take over. Own does not recover a panic.
+// fn returns an error, it is run again after a backoff of 100 ms to 10 s. If fn keeps failing for most
+// of this node's partitions while it works on a peer, those partitions move; see node.UnfitWork. A
+// partition does not move because its fn hangs. Own does not recover a panic.
 //
 // On one node, fn never starts for a partition while an earlier call for any of its keys is running.
 func (p *Pool) Own(ctx context.Context, opts *OwnOptions, fn func(context.Context, *Partition) error) error {

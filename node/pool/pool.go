@@ -87,6 +87,7 @@ func open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool
 	if err := validate(n, name); err != nil {
 		return nil, err
 	}
+	defer bridge.Of(n).Work.Expect()()
 	if _, err := define(ctx, n, name, partitions); err != nil {
 		return nil, err
 	}

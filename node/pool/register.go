@@ -5,7 +5,9 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/cluster/assign"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/roster"
 )
 
@@ -30,6 +32,8 @@ type registration struct {
 	Session node.Token  `json:"session"`
 	// Format is the newest cluster format that the worker supports. Releases up to 0.5.0 omit it.
 	Format uint32 `json:"format,omitempty"`
+	// Restriction is set while work fails on the worker. Planners up to release 0.6.0 ignore it.
+	Restriction assign.Restriction `json:"restriction,omitzero"`
 }
 
 func (r registration) active() bool { return r.State == WorkerActive }
@@ -37,7 +41,7 @@ func (r registration) active() bool { return r.State == WorkerActive }
 // forPlanner returns the worker as the planner needs it, whatever the record says.
 func (r registration) forPlanner(id string) assign.Worker {
 	w := assign.Worker{
-		ID: id, Zone: r.Zone, State: assign.Leaving,
+		ID: id, Zone: r.Zone, State: assign.Leaving, Restriction: r.Restriction,
 		Weight: min(max(r.Weight, 1), maxWeight), Max: min(max(r.Max, 0), MaxPartitions),
 	}
 	switch r.State {
@@ -62,6 +66,7 @@ func (w *worker) registrar() *roster.Registrar[registration] {
 func (w *worker) wantedRegistration(zone string, session node.Token) (r registration, ttl time.Duration) {
 	o := w.opts.Load()
 	r = registration{Name: w.n.Name(), Zone: zone, Weight: o.Weight, Max: o.Max, State: WorkerActive, Session: session, Format: fsm.Version}
+	r.Restriction = bridge.Of(w.n).Work.Restriction(work.Pool(w.name))
 	switch {
 	case w.restarts():
 		r.State, ttl = WorkerRestarting, o.RestartWait

@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 )
 
 var errAlreadyWorker = fmt.Errorf("%w: this node is already a worker of the pool", node.ErrConflict)
@@ -21,6 +22,7 @@ type task struct {
 	ctx  context.Context
 	fn   func(context.Context, *Partition) error // nil for a handler
 	opts *OwnOptions                             // nil except for Own
+	set  *work.Set                               // nil unless fn is the user's
 
 	// turns applies OwnOptions.Max to fn, because the worker may hold more partitions than that
 	// when Own begins.
@@ -33,7 +35,9 @@ type task struct {
 func (p *Pool) runTask(ctx context.Context, opts *OwnOptions, fn func(context.Context, *Partition) error) error {
 	ctx, cancel := p.bind(ctx)
 	defer cancel(nil)
-	t := &task{ctx: ctx, fn: fn, opts: opts}
+	set, leave := bridge.Of(p.n).Work.JoinCallbacks(ctx, work.Name{Kind: base.WorkPool, Name: p.name}, work.Pool(p.name))
+	defer leave()
+	t := &task{ctx: ctx, fn: fn, opts: opts, set: set}
 	w, err := p.join(t)
 	if err != nil {
 		return err
@@ -149,12 +153,17 @@ func (w *worker) startCallback(t *task, part *Partition) {
 
 // call runs a callback until it succeeds, ctx ends or the partition is lost.
 func (w *worker) call(ctx context.Context, t *task, part *Partition) {
-	runs := bridge.Of(w.n).Runtime.Failures.Track(base.Work{Kind: base.WorkPool, Name: w.name, Key: strconv.Itoa(part.id.index)})
-	defer runs.Close()
+	failures := bridge.Of(w.n).Runtime.Failures.Track(base.Work{Kind: base.WorkPool, Name: w.name, Key: strconv.Itoa(part.id.index)})
+	runs := t.set.Track(failures, uint64(part.id.index), uint64(part.id.index))
+	defer runs.CloseAfter(ctx)
 	for pause := time.Duration(0); ctx.Err() == nil && part.Check() == nil; syncx.Sleep(ctx, pause) {
 		runs.Begin()
 		err := t.callOnce(ctx, part)
-		if err == nil || ctx.Err() != nil {
+		if ctx.Err() != nil {
+			return
+		}
+		if err == nil {
+			runs.Finished()
 			return
 		}
 		pause = runs.Failed(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/roster"
 )
 
@@ -93,6 +94,7 @@ func (w *worker) start() error {
 
 func (w *worker) run(ctx context.Context) {
 	defer bridge.Of(w.n).Pace.JoinPool(w.name, func() []string { return slices.Collect(maps.Keys(w.view.Load().workers)) })()
+	defer bridge.Of(w.n).Work.Attach(work.Pool(w.name), &work.Placement{Share: w.share, Changed: w.member.Refresh})()
 
 	// A worker that is leaving stays registered, and may plan, until its partitions are released.
 	staying, leave := context.WithCancel(context.WithoutCancel(ctx))

@@ -3,12 +3,12 @@ package task
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/cluster/assign"
 	"github.com/oarlock/oarlock/node/internal/taskstore"
 )
 
@@ -22,6 +22,9 @@ type balance struct {
 	set     string
 	workers map[string]registration
 	shares  map[string]*share // by UUID, for the workers that should have keys
+	// closed has the keys that workers with a restriction try or keep. They take no part in the balance.
+	closed []*share
+	tiers  map[string]int
 	// allLeaving means that the workers keep their keys, and only share the keys without a worker.
 	allLeaving bool
 
@@ -53,16 +56,21 @@ type reassignment struct {
 }
 
 func newBalance(set string, workers map[string]registration, tiers map[string]int) *balance {
-	b := &balance{set: set, workers: workers, shares: map[string]*share{}, keys: map[string]*plannedKey{}}
+	b := &balance{set: set, workers: workers, tiers: tiers, shares: map[string]*share{}, keys: map[string]*plannedKey{}}
 	b.allLeaving = !slices.ContainsFunc(slices.Collect(maps.Values(workers)), registration.stays)
-	best := assign.TierDraining
+	rank := func(id string) int { return workers[id].Restriction.Rank(tiers[id]) }
+	best := math.MaxInt
 	for id, r := range workers {
 		if r.stays() || b.allLeaving {
 			b.shares[id] = &share{worker: id}
-			best = min(best, tiers[id])
+			best = min(best, rank(id))
+		}
+		if r.stays() && r.Restriction.Closed {
+			b.closed = append(b.closed, &share{worker: id})
 		}
 	}
-	maps.DeleteFunc(b.shares, func(id string, _ *share) bool { return tiers[id] > best })
+	slices.SortFunc(b.closed, func(x, y *share) int { return cmp.Compare(x.worker, y.worker) })
+	maps.DeleteFunc(b.shares, func(id string, _ *share) bool { return rank(id) > best })
 	return b
 }
 
@@ -72,7 +80,7 @@ func (b *balance) update(key string, runnable bool, stored storedAssignment) {
 		former.moveTo(nil)
 		delete(b.keys, key)
 	}
-	k := &plannedKey{name: key, hash: xxhash.Sum64String(b.set + "/" + key), stored: stored, runnable: runnable}
+	k := &plannedKey{name: key, hash: keyHash(b.set, key), stored: stored, runnable: runnable}
 	b.touched = append(b.touched, k)
 	if !runnable {
 		return
@@ -82,7 +90,20 @@ func (b *balance) update(key string, runnable bool, stored storedAssignment) {
 	if next := b.shares[stored.Next]; next != nil && !b.allLeaving { // A leaving worker claims nothing.
 		target = next
 	}
-	k.moveTo(target)
+	k.moveTo(cmp.Or(b.pinnedTo(k), target))
+}
+
+func keyHash(set, key string) uint64 { return xxhash.Sum64String(set + "/" + key) }
+
+// pinnedTo returns the share of the closed worker that tries or keeps a key, or nil.
+func (b *balance) pinnedTo(k *plannedKey) *share {
+	for _, s := range b.closed {
+		r, tier := b.workers[s.worker].Restriction, b.tiers[s.worker]
+		if r.Tries(tier, k.hash) || k.stored.Holder == s.worker && r.Keeps(tier, k.hash) {
+			return s
+		}
+	}
+	return nil
 }
 
 // revise returns the assignments that should change. Their keys must be updated before the next call.

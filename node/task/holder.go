@@ -200,7 +200,8 @@ func (h *holder) reconcileLocked(key string) {
 func (h *holder) superviseLocked(key string, value []byte) {
 	s := &supervisor{holder: h, key: key, value: value, lockedByFormer: h.lockedKeys[key]}
 	s.revision = max(h.mirror.revision, h.mirror.lastRestart)
-	s.attempts = h.runner.rt.Failures.Track(h.runner.workOf(key))
+	r, hash := h.runner, keyHash(h.runner.name, key)
+	s.attempts = r.outcomes.Track(r.rt.Failures.Track(r.workOf(key)), hash, r.placer.unitOf(h.keys, hash))
 	if value == nil {
 		s.demand = &demand{}
 	}

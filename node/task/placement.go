@@ -39,6 +39,7 @@ func putUnless(ctx context.Context, n *node.Node, d taskstore.Definition, c node
 // define creates a set that does not exist. It waits for a quorum until ctx ends, or returns the
 // definition that another node knows.
 func define(ctx context.Context, n *node.Node, name string, d taskstore.Definition) (borrowed []byte, err error) {
+	defer bridge.Of(n).Work.Expect()()
 	for key := keyspace.TaskSets + name; ; {
 		// The read also waits until the node has joined, and so knows the cluster's format.
 		read, cancel := context.WithTimeout(ctx, n.RequestTimeout())

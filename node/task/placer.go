@@ -5,6 +5,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
@@ -19,6 +20,8 @@ type placer interface {
 	initHolder(ctx context.Context, h *holder) error
 	// locate says where a key of this node's scopes should run.
 	locate(key string) location
+	// unitOf returns what moves with a key of a scope, given the key's hash; see assign.Units.
+	unitOf(keys keyGroup, hash uint64) uint64
 	// authorize waits for the token of a run, and for the lock of its key if the run needs that lock. It
 	// fails only if the run's supervisor must end.
 	authorize(r *run) (node.Token, *node.Lock, error)
@@ -32,6 +35,9 @@ type placerTraits struct {
 	buckets    int    // in all shards together
 	ownsShards bool   // this node owns the shards of its scopes, so their reads are local
 	onDemand   bool   // keys outside the set can run
+
+	group  work.Group
+	loaded func() int // see work.Monitor.Join
 }
 
 // A location says where a key should run.
@@ -80,6 +86,8 @@ func (groupPlacer) authorize(r *run) (node.Token, *node.Lock, error) {
 
 func (groupPlacer) keyChanged(string) {}
 
+func (p groupPlacer) loaded() int { return len(p.allHolders()) }
+
 func (p groupPlacer) holdGroup(ctx context.Context, h node.Hold, keys keyGroup) error {
 	admitted, beforeHandover := routeOf(p.n, p.pool).Callback(h)
 	return p.hold(ctx, scope{keys: keys, hold: h, lost: admitted.Lost(), attach: admitted.Attach, beforeHandover: beforeHandover})
@@ -89,8 +97,10 @@ func (p groupPlacer) holdGroup(ctx context.Context, h node.Hold, keys keyGroup) 
 type shardPlacer struct{ groupPlacer }
 
 func (p shardPlacer) traits() placerTraits {
-	return placerTraits{buckets: p.shards, ownsShards: true, onDemand: true}
+	return placerTraits{buckets: p.shards, ownsShards: true, onDemand: true, group: work.Shards, loaded: p.loaded}
 }
+
+func (shardPlacer) unitOf(keys keyGroup, _ uint64) uint64 { return uint64(keys.index + 1) }
 
 func (p shardPlacer) run(ctx context.Context) error {
 	return p.n.Own(ctx, nil, func(ctx context.Context, o node.Ownership) error {
@@ -102,8 +112,10 @@ func (p shardPlacer) run(ctx context.Context) error {
 type poolPlacer struct{ groupPlacer }
 
 func (p poolPlacer) traits() placerTraits {
-	return placerTraits{gate: p.pool.Name(), buckets: p.pool.InitialPartitions(), onDemand: true}
+	return placerTraits{gate: p.pool.Name(), buckets: p.pool.InitialPartitions(), onDemand: true, group: work.Pool(p.pool.Name()), loaded: p.loaded}
 }
+
+func (poolPlacer) unitOf(keys keyGroup, _ uint64) uint64 { return uint64(keys.index) }
 
 func (p poolPlacer) run(ctx context.Context) error {
 	p.background.Go(func() { p.admitOldWorkers(ctx) }) // Stops with ctx.

@@ -15,6 +15,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/cluster/assign"
 	"github.com/oarlock/oarlock/node/internal/taskstore"
 )
 
@@ -22,6 +23,8 @@ import (
 type registration struct {
 	Session node.Token `json:"session"`
 	Leaving bool       `json:"leaving,omitempty"` // the node's keys should move away
+	// Restriction is set while the tasks fail on the node. Planners up to release 0.6.0 ignore it.
+	Restriction assign.Restriction `json:"restriction,omitzero"`
 }
 
 func (r registration) stays() bool { return !r.Leaving }

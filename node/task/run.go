@@ -155,8 +155,10 @@ func (r *run) noteReturn(err error) {
 	case err != nil:
 		r.backoff = s.attempts.Failed(err)
 		r.stopLocked(err)
+	case r.goroutines == 0 && r.stop == nil:
+		s.attempts.Finished()
 	case r.goroutines == 0:
-		s.attempts.Close()
+		s.attempts.Interrupted()
 	}
 	s.changed.Notify()
 }

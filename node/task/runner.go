@@ -14,6 +14,8 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
@@ -46,6 +48,8 @@ import (
 // context has ended is logged and counted, unless it is that of the context. If fn returns nil, it
 // does not run again until the key moves, restarts or gets another value. Its context and its
 // handler stay in use until then.
+//
+// If most keys keep failing on this node while the set works on a peer, they move; see node.UnfitWork.
 func (s *Set[T]) Run(ctx context.Context, fn func(context.Context, *Task[T]) error) error {
 	l := s.local
 	if fn == nil {
@@ -55,7 +59,7 @@ func (s *Set[T]) Run(ctx context.Context, fn func(context.Context, *Task[T]) err
 		return fmt.Errorf("run task set %q: %w: the set already runs on this node", l.name, node.ErrConflict)
 	}
 	defer l.running.Store(false)
-	work := func(r *run) (err error) {
+	call := func(r *run) (err error) {
 		t := &Task[T]{Key: r.supervisor.key, run: r}
 		if data := r.supervisor.value; data != nil {
 			t.Value, err = decode[T](data)
@@ -65,7 +69,7 @@ func (s *Set[T]) Run(ctx context.Context, fn func(context.Context, *Task[T]) err
 		}
 		return fn(r.ctx, t)
 	}
-	c := &runCall{localSet: l, opts: s.opts, work: work, stalls: newStalls(l), onDemand: newLimit(s.opts.MaxOnDemand)}
+	c := &runCall{localSet: l, opts: s.opts, work: call, stalls: newStalls(l), onDemand: newLimit(s.opts.MaxOnDemand)}
 	c.starting = newStartQueue(s.opts.MaxStarting, &c.stalls.place)
 	return c.runPlacements(base.InBackground(ctx))
 }
@@ -88,7 +92,9 @@ func (c *runCall) runPlacements(ctx context.Context) error {
 	defer cancel()
 	c.background.Go(func() { c.propose(ctx, c.opts.definition()) }) // Stops with ctx.
 	for {
+		placed := bridge.Of(c.n).Work.Expect()
 		current, err := c.awaitPlacement(ctx)
+		placed()
 		if err != nil {
 			return err
 		}
@@ -104,6 +110,7 @@ type runner struct {
 	*runCall
 	pool           *pool.Pool // nil unless the set runs in a pool
 	placer         placer
+	outcomes       *work.Set
 	holdersChanged syncx.Notifier // fires when a holder starts
 
 	mu      sync.Mutex      // guards mirrors, and the users of each mirror
@@ -120,6 +127,10 @@ func (c *runCall) runUnder(ctx context.Context, p *placement) error {
 		r.pool = c.opts.Pool
 	}
 	r.placer = newPlacer(ctx, r, p)
+	traits := r.placer.traits()
+	outcomes, leave := bridge.Of(c.n).Work.Join(work.Name{Kind: base.WorkTask, Name: c.name}, traits.group, traits.loaded)
+	defer leave()
+	r.outcomes = outcomes
 	c.runner.Store(r)
 	return r.placer.run(ctx)
 }

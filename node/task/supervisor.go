@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 )
 
 // A supervisor runs one key with one value, again after each failure, until it is retired.
@@ -26,7 +26,7 @@ type supervisor struct {
 	retired   bool
 	revision  node.Revision      // restarts up to this revision precede the supervisor, or were carried out
 	interrupt context.CancelFunc // ends a wait between runs; nil if there is none
-	attempts  base.Runs
+	attempts  work.Runs
 	current   *run // nil before the first run
 }
 
@@ -158,6 +158,7 @@ func (s *supervisor) retire(cause error) {
 func (s *supervisor) retireLocked(cause error) {
 	s.recordRetirementLocked(cause)
 	s.retired = true
+	s.attempts.Stopping()
 	if s.interrupt != nil {
 		s.interrupt()
 	}

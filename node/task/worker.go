@@ -9,6 +9,8 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/roster"
 )
 
@@ -40,7 +42,11 @@ func newWorker(ctx context.Context, r *runner, p *plan) *worker {
 	return w
 }
 
-func (w *worker) traits() placerTraits { return placerTraits{gate: perKeyPlacement, buckets: w.shards} }
+func (w *worker) traits() placerTraits {
+	return placerTraits{gate: perKeyPlacement, buckets: w.shards, group: work.PerKey(w.name)}
+}
+
+func (w *worker) unitOf(_ keyGroup, hash uint64) uint64 { return hash }
 
 // run runs this node's keys until the worker's context ends or the node stops, and returns the reason.
 func (w *worker) run(ctx context.Context) error {
@@ -52,6 +58,7 @@ func (w *worker) run(ctx context.Context) error {
 		return err
 	}
 	defer unhook()
+	defer bridge.Of(w.n).Work.Attach(work.PerKey(w.name), &work.Placement{Share: w.share, Changed: w.member.Refresh})()
 	w.plan.follower.Store(w)
 	defer w.plan.follower.CompareAndSwap(w, nil)
 	var parts sync.WaitGroup
@@ -80,7 +87,8 @@ func (w *worker) registrar() *roster.Registrar[registration] {
 	return &roster.Registrar[registration]{
 		Membership: &w.member, Log: w.log, Shard: w.store.PlanShard(), Key: keyspace.TaskWorkers(w.name) + w.n.ID(),
 		Wanted: func(session node.Token) (registration, time.Duration) {
-			return registration{Session: session, Leaving: w.member.Leaving()}, 0
+			restriction := bridge.Of(w.n).Work.Restriction(work.PerKey(w.name))
+			return registration{Session: session, Leaving: w.member.Leaving(), Restriction: restriction}, 0
 		},
 		Seen: w.plan.ownRegistration, SeenChanged: &w.plan.changed, Watching: w.life,
 		Election: keyspace.TaskPlan(w.name), Plan: w.lead,

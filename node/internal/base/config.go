@@ -34,6 +34,8 @@ type Config struct {
 	// nothing of it but its sessions. The commands lock and once are guests.
 	Guest string
 
+	IgnoreFailingWork bool
+
 	Bootstrap       int
 	TokensFromClock bool
 	// Shards and Replicas are zero if the node accepts any value from the cluster that it joins.

@@ -15,6 +15,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/client/call"
 	"github.com/oarlock/oarlock/node/internal/client/forward"
 	"github.com/oarlock/oarlock/node/internal/client/ratelimit"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/cluster/moves"
 	"github.com/oarlock/oarlock/node/internal/cluster/pace"
 )
@@ -39,6 +40,7 @@ type (
 type Parts struct {
 	Runtime    *base.Runtime
 	Pace       *pace.Monitor
+	Work       *work.Monitor
 	Gossip     *membership.Membership
 	Calls      *call.Service
 	Forwards   *forward.Service

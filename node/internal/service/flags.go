@@ -51,6 +51,7 @@ func NewFlags() *Flags {
 	f.Uint32Var(&c.MaxFormat, "max-format", 0, "hold the cluster at this format `VERSION`")
 	f.BoolVar(&c.Ephemeral, "ephemeral", false, "the directory is lost when the node ends")
 	f.BoolVar(&c.NoReplicas, "no-replicas", false, "store nothing; --dir is then optional")
+	f.BoolVar(&c.IgnoreFailingWork, "ignore-failing-work", false, "keep work that fails only on this node, and let the probes pass before any run has worked")
 	f.BoolVar(&c.JoinUnnamed, "join-unnamed", false, "join a cluster that has no name yet")
 	f.DurationVar(&c.ElectionTimeout, "election-timeout", 0, "how long a Raft leader may be silent (default 1s, and more while most nodes are slow)")
 	f.DurationVar(&c.MaxOwnerLease, "max-owner-lease", 0, "ceiling of the lease while most nodes are slow (default 15s)")

@@ -38,10 +38,11 @@ type Instance struct {
 	probes, metrics, admin http.Handler
 	shutdownTimeout        time.Duration
 
-	started atomic.Bool
-	caller  atomic.Pointer[context.Context] // the argument of StopWith
-	running context.Context
-	stop    context.CancelFunc
+	started  atomic.Bool
+	endSetUp func()                          // tells the probes that the service starts no further work
+	caller   atomic.Pointer[context.Context] // the argument of StopWith
+	running  context.Context
+	stop     context.CancelFunc
 
 	mu  sync.Mutex // guards err
 	err error
@@ -62,6 +63,7 @@ func Open(ctx context.Context, config node.Config, o Options) (*Instance, error)
 	collector := metrics.New(n, nil)
 	i := &Instance{
 		Node:            n,
+		endSetUp:        bridge.Of(n).Work.Expect(),
 		probes:          n.Handler(),
 		metrics:         metricsHandler(collector, o.Metrics, n.Logger()),
 		admin:           admin.Handler(n, &o.Admin),
@@ -84,7 +86,10 @@ func (i *Instance) StopWith(ctx context.Context) {
 }
 
 // MarkStarted lets /readyz follow the node.
-func (i *Instance) MarkStarted() { i.started.Store(true) }
+func (i *Instance) MarkStarted() {
+	i.endSetUp()
+	i.started.Store(true)
+}
 
 // Running returns a context that ends when the service must stop.
 func (i *Instance) Running() context.Context { return i.running }

@@ -8,7 +8,9 @@ import (
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/cluster/assign"
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -88,7 +90,21 @@ func (local *Local) Follow(ctx context.Context, q *wire.FollowRequest) *wire.Fol
 	// Unsteady includes unfitness, because owners of earlier releases do not read that from gossip.
 	unsteady := local.flapping.recent(rep.now(), local.rt.Timing()) || local.fitness.Verdict() != fitness.Fit
 	stopping := local.yielding.Load() // The replica still votes, but is the last choice as an owner.
-	return &wire.FollowReply{Outcome: wire.Outcome_DONE, Applied: applied, Unsteady: unsteady || stopping, Busy: local.workers.Runs(local) || stopping}
+	busy := local.workers.Runs(local)
+	if r := local.Restriction(); r.Trial.Has(local.ID) {
+		unsteady = false
+	} else if r.Closed {
+		unsteady, busy = true, true // The owner's backoff does not grow for a busy replica.
+	}
+	return &wire.FollowReply{Outcome: wire.Outcome_DONE, Applied: applied, Unsteady: unsteady || stopping, Busy: busy || stopping}
+}
+
+// Restriction returns what failing work on this node means for the shard. The system shard runs no work.
+func (local *Local) Restriction() assign.Restriction {
+	if local.ID == 0 {
+		return assign.Restriction{}
+	}
+	return local.fitness.Work.Restriction(work.Shards)
 }
 
 // keepsUp reports whether the replica has applied index and is in touch with a leader. It is false

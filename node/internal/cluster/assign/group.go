@@ -20,6 +20,9 @@ func Group(in Input, moves []Move) {
 	zones := map[string]string{}
 	for _, w := range in.Workers {
 		zones[w.ID] = w.Zone
+		if w.Restriction.Closed { // A trial needs the very partition that it has asked for.
+			gives[w.ID] = true
+		}
 	}
 	type class struct {
 		zone string

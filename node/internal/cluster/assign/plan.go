@@ -24,6 +24,8 @@ type Worker struct {
 	State  State
 	// Tier ranks the active workers. A worker has partitions only if those of lower tiers are full.
 	Tier int
+	// Restriction applies to an active worker whose work fails.
+	Restriction Restriction
 	// Surplus is how many partitions more than its exact share the worker has in other pools. The
 	// partitions that do not divide evenly go to the workers with the least.
 	Surplus float64
@@ -48,6 +50,7 @@ type Input struct {
 // A bin is an active worker and its partitions during planning.
 type bin struct {
 	Worker
+	rank       int   // see Restriction.Rank
 	order      int   // position among the bins, which breaks ties
 	partitions []int // lightest first, once the passes that balance begin
 	load       float64
@@ -111,9 +114,10 @@ func Plan(in Input) []Move {
 func (p *planner) collect() (bins []*bin, orphans []orphan) {
 	all := make([]*bin, len(p.Workers))
 	for i, w := range p.Workers {
-		all[i] = &bin{Worker: w}
+		all[i] = &bin{Worker: w, rank: w.Restriction.Rank(w.Tier)}
 	}
-	slices.SortFunc(all, func(a, b *bin) int { return cmp.Or(cmp.Compare(a.Tier, b.Tier), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(all, func(a, b *bin) int { return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.ID, b.ID)) })
+	pinned := p.pin(all)
 	byID := make(map[string]*bin, len(all))
 	for i, b := range all {
 		b.order, byID[b.ID] = i, b
@@ -123,6 +127,7 @@ func (p *planner) collect() (bins []*bin, orphans []orphan) {
 	}
 	for partition, slot := range p.Table {
 		switch b := byID[slot.Worker]; {
+		case pinned[partition]:
 		case slot.Worker == "":
 			orphans = append(orphans, orphan{partition, nil, Placed})
 		case b == nil:
@@ -140,10 +145,32 @@ func (p *planner) collect() (bins []*bin, orphans []orphan) {
 	return bins, orphans
 }
 
+// pin takes the partitions that closed workers try or keep out of the planning, and returns them.
+func (p *planner) pin(all []*bin) map[int]bool {
+	pinned := map[int]bool{}
+	for _, b := range all {
+		r := b.Restriction
+		for partition := 0; r.Closed && b.State == Active && partition < len(p.Table); partition++ {
+			holds := p.Table[partition].Worker == b.ID
+			wants := r.Tries(b.Tier, uint64(partition)) || holds && r.Keeps(b.Tier, uint64(partition))
+			if !wants || pinned[partition] {
+				continue
+			}
+			pinned[partition] = true
+			p.next[partition] = Slot{b.ID, Count}
+			if b.Max == 1 {
+				b.State = Leaving // It has no room for its other partitions.
+			}
+			b.Max = max(b.Max-1, 0)
+		}
+	}
+	return pinned
+}
+
 // firstTier splits bins that are sorted by tier.
 func firstTier(bins []*bin) (first, rest []*bin) {
 	n := 1
-	for n < len(bins) && bins[n].Tier == bins[0].Tier {
+	for n < len(bins) && bins[n].rank == bins[0].rank {
 		n++
 	}
 	return bins[:n], bins[n:]

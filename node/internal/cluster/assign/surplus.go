@@ -4,7 +4,7 @@ package assign
 // zero for a worker that is not balanced, or whose cap decides its share.
 func Surplus(in Input, worker string) float64 {
 	in.Loads = make([]float64, len(in.Table))
-	bins, _ := (&planner{Input: in}).collect()
+	bins, _ := (&planner{Input: in, next: make(Table, len(in.Table))}).collect()
 	if len(bins) == 0 {
 		return 0
 	}

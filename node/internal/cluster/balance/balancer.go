@@ -2,6 +2,7 @@ package balance
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -50,10 +51,16 @@ func New(rt *base.Runtime, peers *peer.Client, shards *shard.Set, workers *worke
 	}
 }
 
-// handoverKey identifies the handover of one shard to one node.
+// handoverKey identifies the handover of one shard to one process.
 type handoverKey struct {
-	shard uint64
-	node  string
+	shard       uint64
+	node        string
+	incarnation uint64 // a restart may have removed the obstacle
+}
+
+func (b *Balancer) keyOf(local *shard.Local, node string) handoverKey {
+	m, _ := b.peers.Gossip.Member(node)
+	return handoverKey{local.ID, node, m.Incarnation}
 }
 
 // handoverBackoff is the backoff of a failed handover: the current delay and the time of the next
@@ -161,9 +168,9 @@ func (b *Balancer) startHandover(ctx context.Context, local *shard.Local, to uin
 // obstacle is a callback, which may return at any moment.
 func (b *Balancer) recordResult(x handoverResult) {
 	delete(b.inProgress, x.local.ID)
-	to := handoverKey{x.local.ID, x.local.NodeOf(x.to)}
+	to := b.keyOf(x.local, x.local.NodeOf(x.to))
 	if x.succeeded {
-		delete(b.backoffs, to)
+		maps.DeleteFunc(b.backoffs, func(k handoverKey, _ handoverBackoff) bool { return k.shard == to.shard && k.node == to.node })
 		if to.shard != 0 {
 			b.recordTransfer(to.node)
 		}
@@ -193,7 +200,7 @@ func (b *Balancer) canTakeOver(ctx context.Context, o *shard.Ownership, to uint6
 	// no other target.
 	runs, _ := b.workers.Room()
 	targetBusy := reply.GetBusy() && runs
-	if targetBusy && (local.Wanted(o.Replica().ID) || b.backoffs[handoverKey{local.ID, local.NodeOf(to)}].delay == 0) {
+	if targetBusy && (local.Wanted(o.Replica().ID) || b.backoffs[b.keyOf(local, local.NodeOf(to))].delay == 0) {
 		return false, true
 	}
 	if !reply.GetUnsteady() {
@@ -260,7 +267,7 @@ func (b *Balancer) targetReplica(local *shard.Local) uint64 {
 	if o == nil || now-o.Since() < shard.StableFor || !b.mayMove(local) {
 		return 0
 	}
-	if best := chooseOwner(b.candidates(local, now), b.rt.ID.Node); best != b.rt.ID.Node {
+	if best := b.nextOwner(local, b.candidates(local, now)); best != b.rt.ID.Node {
 		return local.ReplicaOn(best)
 	}
 	return 0
@@ -284,7 +291,7 @@ func (b *Balancer) candidates(local *shard.Local, now time.Duration) []candidate
 		}
 		if id == b.rt.ID.Node {
 			candidates = append(candidates, b.ownCandidate(local))
-		} else if alive && now-since >= shard.StableFor && now >= b.backoffs[handoverKey{local.ID, id}].retryAt {
+		} else if alive && now-since >= shard.StableFor && now >= b.backoffs[b.keyOf(local, id)].retryAt {
 			s := b.candidateOf(local, id)
 			if s.freeSlots > 0 {
 				s.freeSlots = max(s.freeSlots-b.incomingShards(id, now), 0)

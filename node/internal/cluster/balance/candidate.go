@@ -101,6 +101,7 @@ func chooseOwner(candidates []candidate, self string) string {
 func (b *Balancer) ownCandidate(local *shard.Local) candidate {
 	runs, _ := b.workers.Room()
 	s := candidate{node: b.rt.ID.Node, runsOwn: runs && local.ID != 0, freeSlots: math.MaxInt, unfit: b.fitness.Verdict() != fitness.Fit}
+	s.unfit = s.unfit || local.Restriction().Refuses(local.ID)
 	if b.workers.Waits(local) {
 		s.freeSlots = 0
 	}
@@ -149,7 +150,7 @@ func (b *Balancer) Settled() bool {
 				candidates = append(candidates, b.candidateOf(local, id))
 			}
 		}
-		if chooseOwner(b.pinned(local, candidates), self) != self {
+		if b.nextOwner(local, b.pinned(local, candidates)) != self {
 			return false
 		}
 	}

@@ -5,6 +5,8 @@
 // leases expired. It is unfit if such a symptom lasts and most of a few peers are clearly better.
 // Crash loops are the exception: only the peers remember a node's earlier processes.
 //
+// Package work supplies one more reason: the user's work fails here, and succeeds on the peers.
+//
 // A node contacts its peers only while it suspects trouble, so a healthy cluster sends nothing.
 //
 // The verdict only advises placement. No lease or session depends on it.

@@ -9,6 +9,7 @@ import (
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/timing"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/cluster/pace"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/env"
@@ -27,6 +28,9 @@ const (
 // A Monitor collects the evidence about this node and gossips the verdict. It is safe for
 // concurrent use.
 type Monitor struct {
+	// Work supplies the reason of that name.
+	Work *work.Monitor
+
 	rt           *base.Runtime
 	peers        *peer.Client
 	store        *disk.Store
@@ -47,7 +51,8 @@ type Monitor struct {
 // New returns the monitor of a node whose gossip pings a peer at the given interval.
 func New(rt *base.Runtime, peers *peer.Client, store *disk.Store, pace *pace.Monitor, pingInterval time.Duration) *Monitor {
 	return &Monitor{
-		rt: rt, peers: peers, store: store, pace: pace, pingInterval: pingInterval, started: time.Now(),
+		Work: work.New(rt, peers),
+		rt:   rt, peers: peers, store: store, pace: pace, pingInterval: pingInterval, started: time.Now(),
 		judge: judge{limits: limitsFor(rt.Timing().Election), links: map[string]*probedLink{}},
 	}
 }
@@ -148,7 +153,8 @@ func (m *Monitor) endRound(now time.Time) bool {
 			m.suspected = now
 		}
 	}
-	return m.Verdict() != Fit || now.Sub(m.suspected) < probeFor
+	sick := m.Verdict() != Fit && m.Verdict() != Work
+	return sick || now.Sub(m.suspected) < probeFor
 }
 
 // publish decides, and gossips the verdict if it has changed. After a failure, the next round tries
@@ -161,6 +167,9 @@ func (m *Monitor) publish(now time.Time) {
 	m.mu.Unlock()
 	if verdict.Slow() && m.pace.Own().Cause == timing.Busy { // The run queue delays every measurement.
 		verdict = Busy
+	}
+	if verdict == Fit && m.Work.Unfit() {
+		verdict = Work
 	}
 	if verdict == m.Verdict() {
 		return

@@ -17,6 +17,8 @@ const (
 	FullDisk
 	// Busy replaces a reason that is Slow if the run queue explains the symptom.
 	Busy
+	// Work means that the user's work fails on the node, and succeeds on its peers; see package work.
+	Work
 )
 
 // Of returns the verdict on a member. A crash loop counts before the member's new process has heard

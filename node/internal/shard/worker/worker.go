@@ -11,6 +11,8 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/shard"
 )
 
@@ -19,12 +21,13 @@ type Callback func(context.Context, *shard.Ownership) error
 
 // Run runs fn for each user shard that this node owns, for up to limit shards at a time if limit is
 // positive. It returns the cause once ctx or the node has ended and all callbacks have returned.
-// shards returns the user shards, or nothing while the node belongs to no cluster.
-func (reg *Registry) Run(ctx context.Context, limit int, shards func() []*shard.Local, fn Callback) error {
+// shards returns the user shards, or nothing while the node belongs to no cluster. The runs count
+// for set, which may be nil.
+func (reg *Registry) Run(ctx context.Context, set *work.Set, limit int, shards func() []*shard.Local, fn Callback) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	w := &worker{
-		rt: reg.rt, ctx: ctx, fn: fn, max: limit,
+		rt: reg.rt, ctx: ctx, fn: fn, max: limit, set: set,
 		running:  map[*shard.Local]*shard.Ownership{},
 		waiting:  map[*shard.Local]bool{},
 		finished: map[*shard.Local]fsm.Token{},
@@ -52,6 +55,7 @@ type worker struct {
 	rt  *base.Runtime
 	ctx context.Context
 	fn  Callback
+	set *work.Set
 	max int // most shards at a time; 0 means no limit
 
 	mu       sync.Mutex // guards the fields below
@@ -198,8 +202,9 @@ func (w *worker) nextOwnership(local *shard.Local) *shard.Ownership {
 
 // runWithRetry runs fn under o, retrying after errors, until fn returns nil or o ends.
 func (w *worker) runWithRetry(o *shard.Ownership) {
-	runs := w.rt.Failures.Track(base.Work{Kind: base.WorkOwn, Key: strconv.FormatUint(o.Local().ID, 10)})
-	defer runs.Close()
+	id, held := o.Local().ID, o.Hold.Context(w.ctx)
+	runs := w.set.Track(w.rt.Failures.Track(base.Work{Kind: base.WorkOwn, Key: strconv.FormatUint(id, 10)}), id, id)
+	defer runs.CloseAfter(held)
 	for {
 		// A stopping node starts a callback only once it has found no other owner for the shard.
 		for o.NodeIsLeaving() {
@@ -212,6 +217,9 @@ func (w *worker) runWithRetry(o *shard.Ownership) {
 		}
 		runs.Begin()
 		err := w.runOnce(o)
+		if err == nil && held.Err() == nil && !syncx.IsClosed(o.Hold.Done()) {
+			runs.Finished()
+		}
 		if err == nil || !sleepWhileOwned(w.ctx, o, runs.Failed(err)) {
 			return
 		}

@@ -1,0 +1,134 @@
+package work
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oarlock/oarlock/membership"
+)
+
+const (
+	// joinTime is how long a program may take from a step of its start to the call that runs a set.
+	joinTime = 2 * time.Second
+	// maxDueTime limits the wait for work that is due but does not arrive.
+	maxDueTime = 2 * time.Minute
+)
+
+// A Probe is a user of the gate.
+type Probe uint8
+
+// The probes. A new node can be ready long before it is due any work, so Startup does not rely on Ready.
+const (
+	Ready Probe = iota
+	Startup
+)
+
+// A gate is the state of CheckGate.
+type gate struct {
+	passed    [2]atomic.Bool // by Probe
+	awaited   atomic.Pointer[Set]
+	expecting atomic.Int32
+	expected  atomic.Pointer[time.Time] // when expecting last fell
+}
+
+// Expect says that the program may be about to run further sets, until shortly after done is called.
+func (m *Monitor) Expect() (done func()) {
+	m.gate.expecting.Add(1)
+	return sync.OnceFunc(func() {
+		m.gate.expected.Store(new(time.Now()))
+		m.gate.expecting.Add(-1)
+	})
+}
+
+func (g *gate) expects() bool {
+	if g.expecting.Load() > 0 {
+		return true
+	}
+	last := g.expected.Load()
+	return last != nil && time.Since(*last) < joinTime
+}
+
+// CheckGate returns an error while some set works on a peer, and has yet to work on this node. Once it has
+// returned nil it always does, so call it after all other checks of the probe. The error names the set but
+// none of its errors.
+func (m *Monitor) CheckGate(ctx context.Context, p Probe) error {
+	if m.rt.Config.IgnoreFailingWork || m.gate.passed[p].Load() {
+		return nil
+	}
+	expects, sets := m.gate.expects(), m.allSets()
+	for _, s := range sets {
+		if s.holdsGate(ctx) {
+			m.gate.awaited.Store(s)
+			return notWorkedYet(s.name)
+		}
+	}
+	m.gate.awaited.Store(nil)
+	if expects {
+		if err := m.checkMissing(ctx, sets); err != nil {
+			return err
+		}
+	}
+	m.gate.passed[Ready].Store(true)
+	m.gate.passed[p].Store(true)
+	return nil
+}
+
+func notWorkedYet(name Name) error { return fmt.Errorf("%v has not worked on this node yet", name) }
+
+// checkMissing returns an error if a few peers show a working set that is not among this node's sets.
+func (m *Monitor) checkMissing(ctx context.Context, sets []*Set) error {
+	peers := m.peersInOrder(func(p membership.Member) bool { return p.NoReplicas == m.rt.Config.NoReplicas })
+	for _, r := range m.survey(ctx, question{}, peers, func(survey) bool { return true }).reports {
+		if r.hasWorkingRuns() && !slices.ContainsFunc(sets, func(s *Set) bool { return s.name == r.Set }) {
+			return notWorkedYet(r.Set)
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func (r report) hasWorkingRuns() bool { return r.Lasting > 0 || r.isWitness() }
+
+// holdsGate reports whether the probes must wait for the set.
+func (s *Set) holdsGate(ctx context.Context) bool {
+	if s.proven.Load() {
+		return false
+	}
+	arriving := s.unitsArriving() // This comes first, so that keys that arrive meanwhile are not missed.
+	local, j := s.keys(time.Now(), 0), s.judge.Load()
+	hadWork := j.phase != normal || slices.ContainsFunc(local, key.started)
+	if j.blameless || slices.ContainsFunc(local, key.works) {
+		return false
+	}
+	if due := arriving || len(local) > 0; !hadWork && (!due || s.overdue()) {
+		return false
+	}
+	peers := s.survey(ctx, question{})
+	if peers.some(report.hasWorkingRuns) || !peers.answered() || ctx.Err() != nil {
+		return true
+	}
+	s.proven.Store(true)
+	return false
+}
+
+// unitsArriving reports whether the node is due units that may have keys.
+func (s *Set) unitsArriving() bool {
+	loaded := 0
+	if s.loaded != nil {
+		loaded = s.loaded()
+	}
+	return s.monitor.placementOf(s.group).Share() > loaded
+}
+
+// overdue reports whether maxDueTime has passed since its first call.
+func (s *Set) overdue() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.dueSince.IsZero() {
+		s.dueSince = time.Now()
+	}
+	return time.Since(s.dueSince) >= maxDueTime
+}

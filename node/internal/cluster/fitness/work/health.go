@@ -1,0 +1,70 @@
+package work
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base"
+)
+
+// healthPatience is how long a set must fail before the cluster is degraded. It is no less than the time
+// after which a node announces warnings.
+const healthPatience = 30 * time.Second
+
+// A Summary describes one set on this node.
+type Summary struct {
+	Set     Name
+	Working int  // keys whose run has lasted or returned nil
+	Awaited bool // the latest probe has failed because of this set
+}
+
+// Summaries describes the sets that this node runs. It visits every key.
+func (m *Monitor) Summaries() (all []Summary) {
+	for _, s := range m.allSets() {
+		all = append(all, Summary{Set: s.name, Working: s.keys(time.Now(), 0).count(key.works), Awaited: m.gate.awaited.Load() == s})
+	}
+	return all
+}
+
+// FailingEverywhere returns the sets that have several keys, all of which keep failing. It asks no peer
+// unless some node has announced warnings. It returns nothing beside a peer of an earlier release, whose
+// keys may work.
+func (m *Monitor) FailingEverywhere(ctx context.Context) []Name {
+	warns := func(p membership.Member) bool { return p.HasWarnings && p.State == membership.Alive }
+	warning := len(m.peers.Gossip.Select(warns))
+	if warning == 0 {
+		return nil
+	}
+	own := m.reports(question{})
+	found := m.survey(ctx, question{}, m.peersInOrder(warns), func(s survey) bool {
+		refuted := len(allFailing(slices.Concat(own, s.reports))) == 0
+		// If every node warns, a large sample has to do.
+		return refuted && s.asked >= min(warning, maxBatch) || s.asked >= maxBatch && warning > s.asked
+	})
+	if found.old > 0 {
+		return nil
+	}
+	return allFailing(slices.Concat(own, found.reports))
+}
+
+func allFailing(reports []report) []Name {
+	sums, nodes := map[Name]report{}, map[Name]int{}
+	for _, r := range reports {
+		sum := sums[r.Set]
+		sum.Started += r.Started
+		sum.Failing += r.Failing
+		sum.LongFailing += r.LongFailing
+		sums[r.Set] = sum
+		nodes[r.Set]++
+	}
+	maps.DeleteFunc(sums, func(name Name, sum report) bool {
+		// Released programs rely on a mere warning for callbacks that only one node runs.
+		several := sum.Failing > 1 && (name.Kind == base.WorkTask || nodes[name] > 1)
+		return !several || sum.Failing < sum.Started || sum.LongFailing == 0
+	})
+	return slices.SortedFunc(maps.Keys(sums), func(a, b Name) int { return strings.Compare(a.String(), b.String()) })
+}

@@ -1,0 +1,167 @@
+package work
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+// A question asks a peer about one set, or about all sets if Set is zero. Nodes of different releases
+// exchange questions and reports, so fields may only be added.
+type question struct {
+	Set         Name          `json:"set,omitzero"`
+	Keys        []uint64      `json:"keys,omitempty"`
+	Proof       time.Duration `json:"proof,omitempty"` // how long a run must last, if above minProof
+	NewWithin   time.Duration `json:"new_within,omitempty"`
+	WantsOffers bool          `json:"wants_offers,omitempty"`
+	// Trial has the unit that the asker wants. Only owners of shards need it; planners read registrations.
+	Trial []uint64 `json:"trial,omitempty"`
+}
+
+// A report describes one set on one node.
+type report struct {
+	Set      Name `json:"set"`
+	Started  int  `json:"started,omitempty"`
+	Lasting  int  `json:"lasting,omitempty"`
+	Finished int  `json:"finished,omitempty"`
+	Failing  int  `json:"failing,omitempty"`
+	// LongFailing counts the keys that have failed for long enough to affect the cluster's health.
+	LongFailing int `json:"long_failing,omitempty"`
+	// NewlyWorking counts the working runs that began within the question's NewWithin.
+	NewlyWorking int `json:"newly_working,omitempty"`
+
+	// These lists divide the question's keys that are on the node.
+	Works   []uint64 `json:"works,omitempty"`
+	Fails   []uint64 `json:"fails,omitempty"`
+	Pending []uint64 `json:"pending,omitempty"`
+	// Offers are units for a trial, the best first.
+	Offers []uint64 `json:"offers,omitempty"`
+
+	// Suspect means that the node may be broken itself, so that its failures prove nothing.
+	Suspect bool `json:"suspect,omitempty"`
+	// Halted means that many keys have failed both on the node and after their move.
+	Halted bool     `json:"halted,omitempty"`
+	Moved  []uint64 `json:"moved,omitempty"` // see judge.followed
+	Bad    []uint64 `json:"bad,omitempty"`   // see judge.bad
+}
+
+// report answers a question.
+func (j *judge) report(now time.Time, q question, local keys) report {
+	r := report{
+		Started:      local.count(key.started),
+		Lasting:      local.count(func(k key) bool { return k.state == lasting }),
+		Finished:     local.count(func(k key) bool { return k.state == finished }),
+		Failing:      local.count(key.fails),
+		LongFailing:  local.count(func(k key) bool { return k.failsFor(healthPatience) }),
+		NewlyWorking: local.count(func(k key) bool { return k.worksSince(now.Add(-q.NewWithin)) }),
+		Halted:       j.phase == holding && j.many, Moved: j.followed, Bad: j.bad,
+	}
+	asked := local.filter(among(q.Keys))
+	for _, k := range asked {
+		switch {
+		case k.works():
+			r.Works = append(r.Works, k.id)
+		case k.failsFor(peerPatience):
+			r.Fails = append(r.Fails, k.id)
+		default:
+			r.Pending = append(r.Pending, k.id)
+		}
+	}
+	ownKeysFail := r.Lasting+r.Finished == 0 && r.Failing > asked.count(key.fails)
+	r.Suspect = j.unfit || ownKeysFail
+	if q.WantsOffers && j.phase == normal && r.isWitness() {
+		r.Offers = offersOf(local)
+	}
+	return r
+}
+
+// offersOf returns the units in which most keys work. Units with lasting runs make the better trial,
+// because a finished key may not need what is broken. Of those, the smallest costs the least.
+func offersOf(local keys) []uint64 {
+	units := map[uint64]keys{}
+	for _, k := range local {
+		units[k.unit] = append(units[k.unit], k)
+	}
+	costs := map[uint64]int{}
+	for unit, members := range units {
+		if members.most(func(k key) bool { return k.state == lasting }) {
+			costs[unit] = len(members)
+		} else if members.most(key.works) {
+			costs[unit] = len(members) + len(local)
+		}
+	}
+	offers := slices.SortedFunc(maps.Keys(costs), func(a, b uint64) int { return cmp.Or(costs[a]-costs[b], cmp.Compare(a, b)) })
+	return offers[:min(len(offers), maxUnits)]
+}
+
+// isWitness reports whether the set works on the node. A finished run cannot notice an outage, so it
+// counts only if it outweighs the failures by far.
+func (r report) isWitness() bool {
+	const finishedPerFailure = 4
+	return r.Lasting > 0 && r.Lasting >= r.Failing || r.Finished > finishedPerFailure*r.Failing
+}
+
+// isUndecided reports whether the node has keys, and yet does not show that the set works.
+func (r report) isUndecided() bool { return r.Started > 0 && !r.isWitness() }
+
+// A survey is the peers' answers to one question. In a large cluster, it is a sample.
+type survey struct {
+	reports []report
+	from    []string // the UUID for each report
+	asked   int
+	silent  int // peers that did not answer
+	old     int // peers whose release has no reports
+}
+
+func (s survey) some(matches func(report) bool) bool { return slices.ContainsFunc(s.reports, matches) }
+
+func (s survey) complete() bool { return s.silent == 0 && s.old == 0 }
+
+// answered reports whether the survey says anything about the peers.
+func (s survey) answered() bool { return s.silent == 0 || len(s.reports) > 0 }
+
+// A fate counts what has become of moved keys. Those on a suspect peer that do not work are unclear.
+type fate struct{ works, fails, pending, unclear int }
+
+func (s survey) fateOf(ids []uint64) (f fate) {
+	for _, r := range s.reports {
+		for _, id := range ids {
+			fails, pending := slices.Contains(r.Fails, id), slices.Contains(r.Pending, id)
+			switch {
+			case slices.Contains(r.Works, id):
+				f.works++
+			case r.Suspect && (fails || pending):
+				f.unclear++
+			case fails:
+				f.fails++
+			case pending:
+				f.pending++
+			}
+		}
+	}
+	return f
+}
+
+func (s survey) failedElsewhere() (moved, bad []uint64) {
+	for _, r := range s.reports {
+		moved = append(moved, r.Moved...)
+		bad = append(bad, r.Bad...)
+	}
+	return moved, bad
+}
+
+func (s survey) newlyWorking() (count int) {
+	for _, r := range s.reports {
+		count += r.NewlyWorking
+	}
+	return count
+}
+
+// offers begins with those of the fullest peer, whose loss of a unit causes no further move for balance.
+func (s survey) offers() (units []uint64) {
+	for _, r := range slices.SortedStableFunc(slices.Values(s.reports), func(a, b report) int { return b.Started - a.Started }) {
+		units = append(units, r.Offers...)
+	}
+	return units
+}

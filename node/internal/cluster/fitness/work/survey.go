@@ -1,0 +1,123 @@
+package work
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// Topic is the topic of node.Node.Ask under which nodes report on their sets.
+const Topic = "oarlock/work"
+
+const (
+	// sampleSize is how many reports suffice in a large cluster. A survey begins with that many peers, and
+	// asks further peers in batches that double up to maxBatch.
+	sampleSize = 8
+	maxBatch   = 64
+	// askTimeout lets a probe answer within a second although a peer has just died.
+	askTimeout = 750 * time.Millisecond
+)
+
+// Answer answers a peer's question.
+func (m *Monitor) Answer(_ context.Context, from string, body []byte) ([]byte, error) {
+	var q question
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, err
+	}
+	m.noteTrial(from, q)
+	return json.Marshal(m.reports(q))
+}
+
+// reports describes the selected sets, except those of which there is nothing to say.
+func (m *Monitor) reports(q question) (all []report) {
+	for _, s := range m.allSets() {
+		if q.Set != s.name && q.Set != (Name{}) {
+			continue
+		}
+		now, j := time.Now(), s.judge.Load()
+		if local := s.keys(now, q.Proof); len(local) > 0 || !j.idle() {
+			r := j.report(now, q, local)
+			r.Set = s.name
+			all = append(all, r)
+		}
+	}
+	return all
+}
+
+// peersInOrder returns the running peers, with the preferred peers first. Otherwise they follow this node in
+// the member list, which spreads the questions of many nodes.
+func (m *Monitor) peersInOrder(preferred func(membership.Member) bool) []string {
+	members := m.peers.Gossip.Members()
+	self := slices.IndexFunc(members, func(p membership.Member) bool { return p.ID == m.rt.ID.Node })
+	var first, rest []string
+	for _, p := range slices.Concat(members[self+1:], members[:max(self, 0)]) {
+		switch {
+		case !peer.Up(p) || p.Cluster != m.peers.Cluster():
+		case preferred(p):
+			first = append(first, p.ID)
+		default:
+			rest = append(rest, p.ID)
+		}
+	}
+	return append(first, rest...)
+}
+
+// survey asks peers until their answers are enough.
+func (m *Monitor) survey(ctx context.Context, q question, peers []string, enough func(survey) bool) (s survey) {
+	body, _ := json.Marshal(q) // A question always encodes.
+	for size := sampleSize; len(peers) > 0; size = min(2*size, maxBatch) {
+		batch := peers[:min(size, len(peers))]
+		peers = peers[len(batch):]
+		answers, errs := make([][]report, len(batch)), make([]error, len(batch))
+		var asking sync.WaitGroup
+		for i, id := range batch {
+			asking.Go(func() { answers[i], errs[i] = m.ask(ctx, id, body) }) // Stops at its timeout.
+		}
+		asking.Wait()
+		for i, id := range batch {
+			s.add(id, answers[i], errs[i])
+		}
+		if enough(s) {
+			break
+		}
+	}
+	return s
+}
+
+func (s *survey) add(from string, reports []report, err error) {
+	s.asked++
+	switch {
+	case errors.Is(err, errors.ErrUnsupported):
+		s.old++
+	case err != nil:
+		s.silent++
+	default:
+		s.reports = append(s.reports, reports...)
+		s.from = append(s.from, slices.Repeat([]string{from}, len(reports))...)
+	}
+}
+
+// ask returns errors.ErrUnsupported for a peer of release 0.6.0 or earlier.
+func (m *Monitor) ask(ctx context.Context, id string, body []byte) (reports []report, err error) {
+	ctx, cancel := context.WithTimeout(ctx, m.rt.Allow(askTimeout))
+	defer cancel()
+	q, reply := &wire.AskRequest{Header: m.peers.Header(), To: id, Topic: []byte(Topic), Body: body}, &wire.AskReply{}
+	err = m.peers.CallBriefly(ctx, id, wire.MethodAsk, q, reply)
+	switch {
+	case peer.IsReplaced(err): // That process is gone.
+		return nil, nil
+	case peer.UnknownMethod(err), err == nil && !reply.GetFound():
+		return nil, errors.ErrUnsupported
+	case err != nil:
+		return nil, err
+	}
+	err = json.Unmarshal(reply.GetBody(), &reports)
+	return reports, err
+}
