@@ -14,6 +14,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/cluster/reconcile"
 	"github.com/oarlock/oarlock/node/internal/cluster/recovery"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
+	"github.com/oarlock/oarlock/node/internal/cluster/upgrade"
 	"github.com/oarlock/oarlock/node/internal/shard"
 	"github.com/oarlock/oarlock/node/internal/storage/backup"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -26,6 +27,7 @@ type cluster struct {
 	routers    *router.Set
 	backups    *backup.Server
 	renewer    *session.Renewer
+	upgrade    *upgrade.Service
 	balancer   *balance.Balancer
 	reconciler *reconcile.Reconciler
 	recovery   *recovery.Service
@@ -62,6 +64,9 @@ func (n *Node) newCluster(plan *wire.Plan) *cluster {
 	})
 	cl.routers = router.NewSet(n.rt, n.peers, cl.shards)
 	n.rateLimits.Connect(cl.routers)
+	cl.upgrade = &upgrade.Service{
+		Runtime: n.rt, Peers: n.peers, Dir: n.dir, Cluster: cl.Cluster, Store: shardMap, System: cl.routers.Routers[0], Ask: n.Ask,
+	}
 	cl.backups = backup.NewServer(n.rt, n.store)
 	cl.renewer = session.NewRenewer(n.rt, cl.routers)
 	cl.balancer = balance.New(n.rt, n.peers, cl.shards, n.workers, n.net.fitness)

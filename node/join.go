@@ -57,9 +57,11 @@ func (n *Node) join(plan *wire.Plan) error {
 	if err := n.openRecovery(cl); err != nil {
 		return err
 	}
+	format := cl.GossipFormat()
 	// Announce the cluster first, so that the gossip spreads while the replicas start.
 	if err := n.peers.Gossip.Update(func(r *membership.Record) {
 		r.Cluster, r.Founder, r.Shards, r.Replicas = plan.GetCluster(), 0, 0, 0
+		r.MaxVersion = format // Peers take a member's format as proof that its wait is over.
 	}); err != nil {
 		return fmt.Errorf("gossip the cluster: %w", err)
 	}
@@ -175,6 +177,7 @@ func (n *Node) startDiskTasks(cl *cluster, log *raftlog.Log) {
 	n.start(n.peers.LearnUptimes)
 	n.start(n.logLostCluster)
 	n.start(cl.backups.Run)
+	n.start(cl.upgrade.Run)
 	n.start(cl.reconciler.Run)
 	n.start(cl.recovery.Run)
 	n.start(cl.recovery.NotifyExpelled)

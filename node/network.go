@@ -121,6 +121,7 @@ func (n *Node) openGossip(probeTimeout time.Duration) (err error) {
 	}
 	if n.dir.State().Founded {
 		self.Cluster = n.dir.State().Plan.GetCluster()
+		self.MaxVersion = min(self.MaxVersion, n.dir.FinishedFormat())
 	} else {
 		self.Founder, self.Shards, self.Replicas = n.cfg.Bootstrap, uint32(n.cfg.shards()), uint32(n.cfg.replicas())
 	}

@@ -179,6 +179,9 @@ func (n *Node) open(ctx context.Context) error {
 	if _, err := n.Answer(moves.Topic, n.moves.Answer); err != nil {
 		return err
 	}
+	if err := n.answerUpgradeTopics(); err != nil {
+		return err
+	}
 	n.rateLimits = ratelimit.New(n.rt, n.peers, n.bootstrapped)
 	n.bootstrap = bootstrap.New(n.rt, n.dir, n.peers)
 	n.calls = call.NewService(n.rt, n.peers, shardRoute{n})

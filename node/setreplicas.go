@@ -42,7 +42,7 @@ func (n *Node) setReplicas(ctx context.Context, replicas int) error {
 		return err
 	}
 	if format := max(n.ClusterFormat(), cl.CommonFormat()); format < base.SetReplicasFormat {
-		return fmt.Errorf("%w: the cluster has format %d and needs %d: upgrade all nodes, and remove Config.MaxFormat", ErrConflict, format, base.SetReplicasFormat)
+		return base.FormatError(ErrConflict, "the change", base.SetReplicasFormat, format)
 	}
 	for {
 		// The planner writes the same record.

@@ -55,6 +55,10 @@ func actions() map[string]action {
 			Title: "Resume jobs", Back: homePage, done: "Jobs are running again.",
 			Consequence: "Every job and due time whose completion the restore or recovery lost runs a second time, unless it was marked complete. This cannot be undone.",
 		},
+		"finish-upgrade": {
+			Title: "Finish upgrade", Back: homePage, done: "The upgrade is finished.",
+			Consequence: "The cluster's format rises now, and older binaries cannot run after that. This cannot be undone.",
+		},
 		"backup": {
 			Title: "Download backup", Back: homePage,
 			Consequence: "The file contains all records and job results, and is not encrypted.",

@@ -25,7 +25,7 @@ func routePermissions() map[string]admin.Permission {
 		admin.PermWrite:  "PUT record,DELETE record",
 		admin.PermOperate: "POST force-release,POST request-revoke,POST forget-job,POST drain,POST undrain,POST remove,POST set-replicas," +
 			"POST pause-schedule,POST resume-schedule,POST trigger-schedule,POST delete-schedule," +
-			"POST plan-recovery,POST recover," +
+			"POST plan-recovery,POST recover,POST finish-upgrade," +
 			"PUT task,DELETE task,POST pause-task,POST resume-task,POST restart-task," +
 			"POST complete-job,POST complete-schedule,POST resume-jobs,POST discard-message,POST discard-messages",
 	})
@@ -39,7 +39,7 @@ func screenPermissions() map[string]admin.Permission {
 		admin.PermWrite:  "put-record,delete-record",
 		admin.PermOperate: "force-release,request-revoke,forget-job,discard-message,discard-messages,drain,undrain,remove," +
 			"put-task,delete-task,pause-task,resume-task,restart-task," +
-			"pause-schedule,resume-schedule,trigger-schedule,delete-schedule,complete-job,complete-schedule,resume-jobs",
+			"pause-schedule,resume-schedule,trigger-schedule,delete-schedule,complete-job,complete-schedule,resume-jobs,finish-upgrade",
 		admin.PermBackup: "backup",
 	})
 }

@@ -74,6 +74,7 @@ func routes() []route {
 		{post, "undrain", PermOperate, "node", false, done((*call).undrain)},
 		{post, "remove", PermOperate, "node force", false, done((*call).remove)},
 		{post, "set-replicas", PermOperate, "replicas", false, done((*call).setReplicas)},
+		{post, "finish-upgrade", PermOperate, "", false, done((*call).finishUpgrade)},
 
 		{post, planRecoveryRoute, PermOperate, "allow_empty backup", false, answer((*call).planRecovery)},
 		{post, recoverRoute, PermOperate, "confirmation allow_empty backup", false, done((*call).recoverShards)},

@@ -72,6 +72,7 @@ func (s *stream) status(st admin.Status) {
 	s.line("")
 	if st.Cluster != "" {
 		s.line("Cluster:  %v, format %v", clusterLabel(st.ClusterName, st.Cluster), st.Format)
+		s.upgrade(st.Upgrade)
 		s.line("Shards:   %v, and the system shard; %v without an owner, %v degraded, %v moving",
 			st.Shards, st.ShardsWithoutOwner, st.ShardsDegraded, st.ShardsMoving)
 		if st.Replicas > 0 {

@@ -2,7 +2,6 @@ package entity
 
 import (
 	"errors"
-	"fmt"
 
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -17,8 +16,7 @@ func (k *kind) upgraded() bool { return k.n.ClusterFormat() >= base.MessagesForm
 // checkMessagesFormat refuses a message that such a node would not deliver.
 func (k *kind) checkMessagesFormat() error {
 	if !k.upgraded() {
-		return delivery.Transient(fmt.Errorf("%w: messages need cluster format %d, but it is %d: finish the upgrade",
-			errors.ErrUnsupported, base.MessagesFormat, k.n.ClusterFormat()))
+		return delivery.Transient(base.FormatError(errors.ErrUnsupported, "a message", base.MessagesFormat, k.n.ClusterFormat()))
 	}
 	return nil
 }

@@ -48,6 +48,9 @@ func New(t testing.TB, n int, o *Options) *Cluster {
 	if d.NoReplicas < 0 || d.NoReplicas > 0 && d.NoReplicas >= n {
 		t.Fatalf("nodetest.Options.NoReplicas = %d: give 0 to %d for a cluster of %d nodes", d.NoReplicas, n-1, n)
 	}
+	if d.UpgradeWait < 0 {
+		t.Fatalf("nodetest.Options.UpgradeWait = %v: give a positive duration, or zero for 72 hours", d.UpgradeWait)
+	}
 	c := &Cluster{t: t, bubble: bubble(), o: d, hosts: map[string][]string{}, isolated: map[string]bool{}, dying: map[string]bool{}}
 	c.o.Secret, c.secret = nil, func() []byte { return d.Secret }
 	c.net = memnet.New(memnet.Options{Seed: d.Seed, Delay: d.Delay, Jitter: d.Jitter})

@@ -84,7 +84,8 @@ func (c *Cluster) Reboot(i int) {
 }
 
 // Binary simulates another binary for node i: from its next start, the node supports cluster format
-// versions up to format.
+// versions up to format. A version above this build's adds no features, and exists only to test an
+// upgrade and its rollback; see Options.UpgradeWait.
 func (c *Cluster) Binary(i int, format uint32) {
 	m := c.member(i)
 	m.mu.Lock()

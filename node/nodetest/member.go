@@ -52,6 +52,12 @@ func (m *member) running() *node.Node {
 	return m.node
 }
 
+func (m *member) binaryFormat() uint32 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.format
+}
+
 func (m *member) address() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -117,6 +123,7 @@ func (m *member) start() error {
 		RaftFS:      raftFS,
 		BootID:      fmt.Sprintf("machine %d boot %d", m.i, boot),
 		MaxFormat:   format,
+		UpgradeWait: m.c.o.UpgradeWait,
 		Listen:      func(bind, _ string, _ hclog.Logger) (transport.Transport, error) { return m.c.net.Listen(bind) },
 		PinnedOwner: m.c.pinnedOwner,
 		Lookup:      m.c.lookup,

@@ -33,6 +33,9 @@ type Options struct {
 	// Formats holds, by node index, the newest cluster format version that each node supports. A
 	// zero or missing entry means the version of this build. See Cluster.Binary.
 	Formats []uint32
+	// UpgradeWait replaces the 72 hours that each format after 6 waits, because three days take long even
+	// in virtual time. Zero keeps the 72 hours.
+	UpgradeWait time.Duration
 	// SnapshotEntries, if not zero, makes each replica take a snapshot after that many log entries
 	// and discard most of them, so that a replica that falls behind needs a snapshot.
 	SnapshotEntries uint64

@@ -15,7 +15,7 @@ import (
 func (c *Cluster) Restore(i int, backups ...io.ReadSeeker) node.RestoreReport {
 	c.t.Helper()
 	c.Wipe(i)
-	e := &env.Env{Clock: env.NewVirtual(time.Now())} // Restore closes the clock
+	e := &env.Env{Clock: env.NewVirtual(time.Now()), MaxFormat: c.member(i).binaryFormat()} // Restore closes the clock
 	e.FS, e.RaftFS = c.Disk(i).mount()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()

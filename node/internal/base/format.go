@@ -1,11 +1,23 @@
 package base
 
+import "fmt"
+
 // This file lists what each cluster format enables in a node. A node uses a feature only once the
 // cluster, or the shard in question, has reached its format. Package fsm checks the formats of its
 // own commands, and docs/upgrades.md describes the formats for operators.
 
 // MinFormat is the oldest cluster format that this binary supports.
 const MinFormat = 1
+
+// LastImmediateFormat is the last format that rises as soon as all nodes support it. Later formats wait,
+// so that an upgrade can be rolled back; see package upgrade.
+const LastImmediateFormat = 6
+
+// FormatError is the error of a call that needs a newer format than the cluster has. It matches kind.
+func FormatError(kind error, feature string, needed, current uint32) error {
+	return fmt.Errorf("%w: %s needs cluster format %d, but the cluster has format %d: "+
+		"to finish the upgrade, upgrade all nodes, remove Config.MaxFormat and run `oarlock upgrade finish`", kind, feature, needed, current)
+}
 
 // Format 2 came with release 0.2.0.
 const (

@@ -55,6 +55,8 @@ type Env struct {
 	// MaxFormat is the newest cluster format version that this binary supports. Zero means the
 	// newest version that it was built with. Mixed-version tests set it.
 	MaxFormat uint32
+	// UpgradeWait is how long a new format waits. Zero means 72 hours.
+	UpgradeWait time.Duration
 	// SnapshotEntries is the number of entries between snapshots of a shard. Zero means 10,000.
 	// KeptEntries is the number of log entries retained after a snapshot. Zero retains all of them,
 	// and the log is compacted by size only. Tests of replicas that fall behind the log make both

@@ -20,8 +20,7 @@ func (s *Store) Pause(ctx context.Context, key string) error {
 		return err
 	}
 	if format := s.n.ClusterFormat(); format < base.TaskKeysFormat {
-		return fmt.Errorf("%w: a pause needs cluster format %d, but the cluster has format %d: finish the upgrade",
-			errors.ErrUnsupported, base.TaskKeysFormat, format)
+		return base.FormatError(errors.ErrUnsupported, "a pause", base.TaskKeysFormat, format)
 	}
 	// Until the shard has that format too, a write of release 0.5.0 would end the pause.
 	if err := bridge.AwaitFormat(ctx, s.n.Shard(key), base.TaskKeysFormat); err != nil {

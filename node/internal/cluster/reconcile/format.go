@@ -5,23 +5,35 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/shard"
 )
 
 // UpdateFormat moves the request headers, and the shards that this node owns, to the newest format
 // that all nodes support.
 func (rc *Reconciler) UpdateFormat(ctx context.Context) {
+	offered := rc.cluster.GossipFormat()
+	rc.announceFormat(offered)
 	rc.cluster.UpdateWireFormat()
 	for _, local := range rc.shards.Locals {
-		rc.raiseFormat(ctx, local)
+		rc.raiseFormat(ctx, local, offered)
+	}
+}
+
+// announceFormat gossips a format once its wait is over.
+func (rc *Reconciler) announceFormat(format uint32) {
+	if format <= base.LastImmediateFormat || format <= rc.peers.Gossip.Self().MaxVersion {
+		return
+	}
+	if err := rc.peers.Gossip.Update(func(r *membership.Record) { r.MaxVersion = format }); err != nil {
+		rc.rt.Log.Debug("cannot announce the format by gossip", "err", err)
 	}
 }
 
 // raiseFormat upgrades a shard that this node owns to the newest format version that every node
-// supports, with one fenced entry. From then on, older binaries refuse to open the shard. Nodes
-// whose replicas are leaving must understand that entry too.
-func (rc *Reconciler) raiseFormat(ctx context.Context, local *shard.Local) {
+// gossips. Nodes whose replicas are leaving must understand that format too.
+func (rc *Reconciler) raiseFormat(ctx context.Context, local *shard.Local, offered uint32) {
 	o := local.Owned()
 	if o == nil {
 		return
@@ -31,7 +43,7 @@ func (rc *Reconciler) raiseFormat(ctx context.Context, local *shard.Local) {
 		return // The membership will be known shortly.
 	}
 	now := o.Machine().Version()
-	if now >= rc.rt.MaxFormat() {
+	if now >= offered {
 		return
 	}
 	ids := slices.AppendSeq(slices.Collect(maps.Values(m.Voters)), maps.Values(m.Learners))
@@ -42,7 +54,5 @@ func (rc *Reconciler) raiseFormat(ctx context.Context, local *shard.Local) {
 	if to <= now {
 		return
 	}
-	if _, err := o.Submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_Raise{Raise: &fsmpb.Raise{Version: to}}}); err == nil {
-		rc.rt.Log.Info("raised format version", "shard", local.ID, "from", now, "to", to)
-	}
+	_ = o.RaiseFormat(ctx, to) // The next call tries again.
 }

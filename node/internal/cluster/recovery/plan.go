@@ -94,7 +94,7 @@ func (s *Service) inspect(ctx context.Context, o *Options) (err error) {
 	if _, err := o.Backup.Seek(0, io.SeekStart); err != nil {
 		return fmt.Errorf("the backup is read twice, so it cannot be a pipe: %w", err)
 	}
-	o.info, err = backup.Inspect(ctx, o.Backup)
+	o.info, err = backup.InspectUpTo(ctx, o.Backup, s.Runtime.MaxFormat())
 	if err != nil {
 		return err
 	}

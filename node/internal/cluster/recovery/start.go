@@ -128,7 +128,7 @@ func (s *Service) replay(ctx context.Context, c Copy) (*fsm.Snapshot, error) {
 	if err := s.Raft.AwaitStopped(ctx, c.stored); err != nil {
 		return nil, err
 	}
-	return backup.Replay(ctx, s.Store.DB, c.stored, s.Cluster.Plan.GetFormat(), c.Index)
+	return backup.Replay(ctx, s.Store.DB, c.stored, s.Cluster.Plan.GetFormat(), s.Runtime.MaxFormat(), c.Index)
 }
 
 // layoutRecords returns the layouts of the user shards for a recovered system shard. The copy may be

@@ -2,9 +2,11 @@ package topology
 
 import (
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 )
 
@@ -38,6 +40,38 @@ func (c *Cluster) departed(id string) bool {
 	return time.Duration(now-since.Load()) >= c.rt.Config.ReplaceAfter
 }
 
+// Hosts returns the nodes that have replicas, including leaving replicas, and the given nodes. The
+// result is sorted, and omits nodes that will never return.
+func (c *Cluster) Hosts(others ...string) []string {
+	ids := slices.Clone(others)
+	for _, s := range c.Shards {
+		for _, r := range s.Present() {
+			ids = append(ids, r.GetNode())
+		}
+	}
+	slices.Sort(ids)
+	return slices.DeleteFunc(slices.Compact(ids), c.departed)
+}
+
+// FinishedFormat returns the newest format whose wait is over, as far as that matters to this binary. A
+// member of the cluster gossips only such formats, so one member's word is enough.
+func (c *Cluster) FinishedFormat() uint32 {
+	format := c.dir.FinishedFormat()
+	if format >= c.rt.MaxFormat() {
+		return format
+	}
+	c.peers.Gossip.Select(func(m membership.Member) bool {
+		if m.Cluster == c.Plan.GetCluster() {
+			format = max(format, m.MaxVersion)
+		}
+		return false // No copy is needed.
+	})
+	return format
+}
+
+// GossipFormat returns the format that this node should gossip as its newest.
+func (c *Cluster) GossipFormat() uint32 { return min(c.dir.OfferedFormat(c.rt), c.FinishedFormat()) }
+
 // UpdateWireFormat sets the version in request headers to the newest that every node with a
 // replica offers, including nodes whose replicas are leaving. Any of them may be called.
 func (c *Cluster) UpdateWireFormat() {
@@ -59,7 +93,7 @@ func (c *Cluster) UpdateWireFormat() {
 // 0 if gossip has never heard of one of them. A node that is down still counts unless it was
 // removed, because it may return with the same binary.
 func (c *Cluster) CommonFormat() uint32 {
-	return c.SupportedFormat(c.dir.OfferedFormat(c.rt), c.Nodes())
+	return c.SupportedFormat(c.GossipFormat(), c.Nodes())
 }
 
 // SupportedFormat returns the newest format version, up to v, that all the given nodes support. It

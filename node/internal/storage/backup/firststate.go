@@ -22,9 +22,9 @@ const SpareShards = 1 << 32
 // Replay applies the whole log of a replica that will never run again, as Salvage does, and returns the
 // state. The replica may also be a spare copy. Replay fails if damage keeps the state below index. Call
 // it under the database's guard.
-func Replay(ctx context.Context, db *pebble.DB, id raft.Replica, firstFormat uint32, index uint64) (*fsm.Snapshot, error) {
+func Replay(ctx context.Context, db *pebble.DB, id raft.Replica, firstFormat, newestFormat uint32, index uint64) (*fsm.Snapshot, error) {
 	r := &replay{db: db, shard: id.Shard, replica: id.ID}
-	if err := r.run(ctx, replayOptions(firstFormat)); err != nil {
+	if err := r.run(ctx, replayOptions(firstFormat, newestFormat)); err != nil {
 		return nil, err
 	}
 	if r.incomplete != nil && r.snapshot.Applied() < index {
@@ -33,8 +33,8 @@ func Replay(ctx context.Context, db *pebble.DB, id raft.Replica, firstFormat uin
 	return r.snapshot, nil
 }
 
-func replayOptions(firstFormat uint32) fsm.Options {
-	return fsm.Options{FirstVersion: firstFormat, Wanted: func(uint64) bool { return false }}
+func replayOptions(firstFormat, newestFormat uint32) fsm.Options {
+	return fsm.Options{FirstVersion: firstFormat, MaxVersion: newestFormat, Wanted: func(uint64) bool { return false }}
 }
 
 // A FirstState is the first state of a recovered shard, in the database of a running node. Its methods

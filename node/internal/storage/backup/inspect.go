@@ -6,11 +6,21 @@ import (
 	"io"
 
 	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/env"
 )
 
 // Inspect reads a backup to its end and verifies all of it. An error is ErrBad, the cause of ctx,
 // or comes from r.
 func Inspect(ctx context.Context, r io.Reader) (*Info, error) {
+	return InspectUpTo(ctx, r, fsm.Version)
+}
+
+// NewestFormat returns the newest cluster format that this package reads in the environment. Only
+// nodetest offers a format above the build's.
+func NewestFormat(e *env.Env) uint32 { return max(fsm.Version, e.MaxFormat) }
+
+// InspectUpTo is Inspect for a binary that supports the cluster formats up to newest.
+func InspectUpTo(ctx context.Context, r io.Reader, newest uint32) (*Info, error) {
 	frames := &frameReader{r: r}
 	info, err := readHeader(frames)
 	if err != nil {
@@ -23,7 +33,7 @@ func Inspect(ctx context.Context, r io.Reader) (*Info, error) {
 		case err != nil:
 		case kind == frameCopy:
 			open = &Section{items: frames.position}
-			err = info.readCopy(payload, &open.Copy)
+			err = info.readCopy(payload, &open.Copy, newest)
 		case kind == frameItems && open != nil:
 			err = open.add(payload)
 		case kind == frameDone && open != nil && len(payload) == 0:
@@ -61,15 +71,15 @@ func readHeader(frames *frameReader) (*Info, error) {
 }
 
 // readCopy decodes the description of the next copy.
-func (i *Info) readCopy(payload []byte, c *Copy) error {
+func (i *Info) readCopy(payload []byte, c *Copy, newest uint32) error {
 	if err := unmarshal("description of a shard", payload, c); err != nil {
 		return err
 	}
 	switch n := len(i.Copies); {
 	case !c.valid(i.Shards) || n > 0 && c.Shard <= i.Copies[n-1].Shard:
 		return fmt.Errorf("%w: its description of a shard is invalid: %.200q", ErrBad, payload)
-	case c.Format > fsm.Version:
-		return fmt.Errorf("%w: shard %d has cluster format %d and this binary supports up to %d: use a newer binary", ErrBad, c.Shard, c.Format, fsm.Version)
+	case c.Format > newest:
+		return fmt.Errorf("%w: shard %d has cluster format %d and this binary supports up to %d: use a newer binary", ErrBad, c.Shard, c.Format, newest)
 	}
 	return nil
 }

@@ -62,7 +62,7 @@ func Restore(ctx context.Context, e *env.Env, dir string, from []io.ReadSeeker, 
 		return nil, err
 	}
 	r := &Report{}
-	if err := r.inspect(ctx, from); err != nil {
+	if err := r.inspect(ctx, from, NewestFormat(e)); err != nil {
 		return nil, err
 	}
 	if err := r.chooseCopies(o.AllowMissing); err != nil {
@@ -87,7 +87,7 @@ func Restore(ctx context.Context, e *env.Env, dir string, from []io.ReadSeeker, 
 }
 
 // inspect verifies the backups and checks that they belong together.
-func (r *Report) inspect(ctx context.Context, from []io.ReadSeeker) error {
+func (r *Report) inspect(ctx context.Context, from []io.ReadSeeker, newestFormat uint32) error {
 	if len(from) == 0 {
 		return fmt.Errorf("%w: no backup was given", base.ErrInvalid)
 	}
@@ -98,7 +98,7 @@ func (r *Report) inspect(ctx context.Context, from []io.ReadSeeker) error {
 		if _, err := file.Seek(0, io.SeekStart); err != nil {
 			return fmt.Errorf("backup %d is read twice, so it cannot be a pipe: %w", i, err)
 		}
-		info, err := Inspect(ctx, file)
+		info, err := InspectUpTo(ctx, file, newestFormat)
 		if err != nil {
 			return fmt.Errorf("backup %d: %w", i, err)
 		}

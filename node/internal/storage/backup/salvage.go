@@ -27,8 +27,8 @@ func Salvage(ctx context.Context, e *env.Env, path string, w io.Writer) (*Info, 
 	}
 	defer dir.Close()
 	st := &dir.State
-	if st.Newest > fsm.Version {
-		return nil, fmt.Errorf("%w: the directory has cluster format %d and this binary supports up to %d: use a newer binary", base.ErrInvalid, st.Newest, fsm.Version)
+	if st.Newest > NewestFormat(e) {
+		return nil, fmt.Errorf("%w: the directory has cluster format %d and this binary supports up to %d: use a newer binary", base.ErrInvalid, st.Newest, NewestFormat(e))
 	}
 	s := &salvager{e: e, dir: dir}
 	defer s.close()
@@ -138,7 +138,7 @@ func (s *salvager) copyShard(ctx context.Context, shard int, replica uint64) err
 	if isSpare {
 		r.shard, r.replica = SpareShards+r.shard, spare.Slot
 	}
-	options := replayOptions(s.dir.State.Plan.GetFormat())
+	options := replayOptions(s.dir.State.Plan.GetFormat(), NewestFormat(s.e))
 	if err := s.db.Guard.Do(func() error { return r.run(ctx, options) }); err != nil {
 		return err
 	}

@@ -52,6 +52,9 @@ type State struct {
 	// fields of the top level. SpareNotes describes the spare copies, by shard.
 	RecoveryNotes RecoveryNotes    `json:"recovery_notes,omitzero"`
 	SpareNotes    map[int]CopyNote `json:"spare_notes,omitempty"`
+	// Supported holds, for each format after base.LastImmediateFormat, the latest unbroken series of starts
+	// whose binaries supported that format. Only Open changes it.
+	Supported map[uint32]Starts `json:"supported,omitempty"`
 
 	// Plan is the decoded RawPlan, or nil. Save encodes it again.
 	Plan *wire.Plan `json:"-"`
@@ -129,7 +132,8 @@ func (d *Dir) MarkReplicated() error {
 func (d *Dir) FormatInUse() uint32 { return max(base.MinFormat, d.State().Newest) }
 
 // OfferedFormat is the newest cluster format version that this process agrees to move to. Peers
-// learn it through gossip, so to them a node with Config.MaxFormat looks like an older binary.
+// learn it through gossip, so to them a node with Config.MaxFormat looks like an older binary. A member
+// of a cluster gossips no format that still has to wait.
 func (d *Dir) OfferedFormat(rt *base.Runtime) uint32 {
 	if rt.Config.MaxFormat == 0 {
 		return rt.MaxFormat()
