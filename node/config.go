@@ -247,8 +247,9 @@ type Config struct {
 	// reports its runs to its peers and to [Node.Health]. See [UnfitWork].
 	IgnoreFailingWork bool
 	// MaxFormat holds the cluster at this format version, so that an upgrade can be rolled back.
-	// Zero means no limit: the cluster moves to a newer format as soon as every node with replicas
-	// supports it, and older binaries cannot run after that. One node with replicas is enough to
+	// Zero means no limit: the cluster moves to a newer format once every node with replicas supports
+	// it. A format after 6 first waits for 72 hours, which include the time under this setting; see
+	// [UpgradeStatus]. Older binaries cannot run after that. One node with replicas is enough to
 	// hold the cluster, but set the same value on all nodes. The setting never lowers a format that
 	// is already in use. See Status.FormatInUse and docs/upgrades.md.
 	MaxFormat uint32
