@@ -10,9 +10,14 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/cluster/moves"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/nodetest"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
@@ -228,5 +233,50 @@ func TestWhy_Requests(t *testing.T) {
 		s.want("GET ui/why?key=late", "", 200, "handed over at its shutdown")
 		s.want("GET ui/why?key=late&set=on-shards", "", 200, "No change is recorded")
 		s.want("GET ui/task-set?set=on-shards", "", 200, "why?key=late&amp;set=on-shards")
+	})
+}
+
+// Thousands of moves wait out a lost quorum and take few writes, after which the system shard is idle. Each
+// move has one line in the log. A node that the plan named in between is skipped.
+func TestWhy_ManyMovesWithoutQuorum(t *testing.T) {
+	const keys = 5000
+	log := &harness.Log{}
+	options := &nodetest.Options{NoReplicas: 3, Config: func(_ int, c *node.Config) { c.Logger = log.Logger(hclog.Info) }}
+	harness.Run(t, 4, options, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitSettled()
+		first, skipped, last := bridge.Of(c.Node(1)).Moves, bridge.Of(c.Node(2)).Moves, bridge.Of(c.Node(3)).Moves
+		c.Kill(0)
+		for i := range keys {
+			key := moves.Key("many", fmt.Sprint(i))
+			first.Began(key, 1)
+			first.Ended(key, moves.Drain)
+			skipped.Assigned(key, moves.Former{Node: c.Node(1).ID()})
+			last.Assigned(key, moves.Former{Node: c.Node(2).ID(), Planned: true})
+			last.Began(key, 2)
+		}
+		if h := must(serve(t, c.Node(3), tokens()).Why(t.Context(), admin.WhyQuery{Key: "k"})); h.Incomplete == "" {
+			t.Errorf("got %+v, want an incomplete answer", h)
+		}
+		time.Sleep(30 * time.Second)
+		if got := log.Count("cause=drain"); got != keys {
+			t.Errorf("got %d lines, want %d", got, keys)
+		}
+		c.Restart(0)
+		time.Sleep(30 * time.Second)
+		for i := 0; i < keys; i += 499 {
+			got := must(first.Stored(t.Context(), moves.Key("many", fmt.Sprint(i))))
+			if len(got) != 1 || got[0].From.ID != c.Node(1).ID() {
+				t.Errorf("key %d: got %+v, want one move from the first holder", i, got)
+			}
+		}
+		system := harness.Inspect(c.Node(0)).SystemShard().(*node.Shard)
+		if got := must(system.List(t.Context(), "", nil)).Revision; got > 12 {
+			t.Errorf("got %d revisions, want at most 12", got)
+		}
+		applied := c.Node(0).Status().Shards[0].Applied
+		time.Sleep(2 * time.Minute)
+		if got := c.Node(0).Status().Shards[0].Applied; got != applied {
+			t.Errorf("the idle system shard went from entry %d to %d", applied, got)
+		}
 	})
 }

@@ -24,7 +24,8 @@ func (p *plan) recordLocked(key string, e node.Event, next taskstore.Assignment)
 	case next.Holder == self && last.Holder == "" && e.Listed: // The key was here before the node restarted.
 		recorder.Assigned(subject, moves.Former{Node: self})
 	case next.Holder == self:
-		recorder.Assigned(subject, moves.Former{Node: last.Holder, Planned: last.Next == self && p.workers[last.Holder].Session != 0})
+		former, registered := p.workers[last.Holder]
+		recorder.Assigned(subject, moves.Former{Node: last.Holder, Planned: last.Next == self && registered && former.stays()})
 	case last.Holder == self:
 		recorder.Ended(subject, p.endCauseLocked())
 	}

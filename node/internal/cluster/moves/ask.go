@@ -48,6 +48,9 @@ const stillHeld Cause = "held"
 type answer struct {
 	Ends    []Cause `json:"ends,omitempty"`
 	Entries []Entry `json:"entries,omitempty"`
+	// Referrals has the indexes in Ends of the subjects that the node was assigned but never got, each with
+	// the holder before.
+	Referrals map[int]Former `json:"referrals,omitempty"`
 
 	Incarnation uint64        `json:"incarnation"`
 	Uptime      time.Duration `json:"uptime"`
@@ -64,9 +67,12 @@ func (r *Recorder) Answer(ctx context.Context, _ string, body []byte) ([]byte, e
 }
 
 func (r *Recorder) answer(ctx context.Context, q question) answer {
-	a := answer{Incarnation: r.rt.ID.Incarnation, Uptime: r.peers.Age(), LastExit: r.lastExit()}
-	for _, s := range q.Ends {
+	a := answer{Incarnation: r.rt.ID.Incarnation, Uptime: r.peers.Age(), LastExit: r.lastExit(), Referrals: map[int]Former{}}
+	for i, s := range q.Ends {
 		a.Ends = append(a.Ends, r.endOf(s))
+		if former, ok := r.referralFor(s.subject()); ok {
+			a.Referrals[i] = former
+		}
 	}
 	for _, s := range q.Entries {
 		a.Entries = append(a.Entries, r.entryOf(ctx, s))
@@ -95,6 +101,13 @@ func (r *Recorder) endOf(s selector) Cause {
 	default:
 		return h.end
 	}
+}
+
+func (r *Recorder) referralFor(s Subject) (Former, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	former, ok := r.formers[s]
+	return former, ok && former.Node != r.rt.ID.Node
 }
 
 func (r *Recorder) entryOf(ctx context.Context, s selector) Entry {

@@ -17,6 +17,8 @@ const (
 	// A former holder that did not answer is asked again if it returns within correctionPeriod.
 	correctionPeriod   = time.Hour
 	correctionInterval = 2 * time.Second
+	// maxReferrals ends a search for the former holder that outdated plans send in a circle.
+	maxReferrals = 4
 	// logBurst is how many lines are logged at once. The log's queue drops lines when it is full.
 	logBurst = 64
 )
@@ -37,6 +39,8 @@ func (r *Recorder) explain(ctx context.Context, former Former) {
 
 func (r *Recorder) explainBatch(ctx context.Context, former Former, holds []*hold) {
 	found := r.investigate(ctx, former, holds)
+	count := len(holds)
+	holds = r.followReferrals(&found, holds)
 	for burst := range slices.Chunk(r.settle(found, holds), logBurst) {
 		if ctx.Err() != nil {
 			return
@@ -47,7 +51,7 @@ func (r *Recorder) explainBatch(ctx context.Context, former Former, holds []*hol
 		}
 	}
 	r.mu.Lock()
-	r.unexplained -= len(holds)
+	r.unexplained -= count
 	r.mu.Unlock()
 	r.progress.Notify()
 	if !found.conclusive() {
@@ -78,6 +82,30 @@ func (r *Recorder) investigate(ctx context.Context, former Former, holds []*hold
 			return found
 		}
 	}
+}
+
+// followReferrals turns to the holder before a node that never got a subject, because a plan can change
+// faster than locks move. It returns the other holds, and keeps only their part of the evidence.
+func (r *Recorder) followReferrals(found *evidence, holds []*hold) (rest []*hold) {
+	if len(found.answer.Referrals) == 0 {
+		return holds
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var ends []Cause
+	for i, h := range holds {
+		former, referred := found.answer.Referrals[i]
+		returning := former.Node == r.rt.ID.Node && found.answer.Ends[i] != "" // The subject is already due back there.
+		if referred && !returning && h.referrals < maxReferrals {
+			h.referrals++
+			r.gatherLocked(h, former)
+			continue
+		}
+		rest = append(rest, h)
+		ends = append(ends, found.answer.Ends[i])
+	}
+	found.answer.Ends = ends
+	return rest
 }
 
 // correct waits for a former holder's own account, and replaces the causes that differ from it.

@@ -39,21 +39,22 @@ type Recorder struct {
 
 // A Former is what a claim or a plan says about the holder before this node.
 type Former struct {
-	Node        string // a UUID, or "" if there was none
-	Incarnation uint64 // 0 if it is not known
+	Node        string `json:"node,omitempty"`        // a UUID, or "" if there was none
+	Incarnation uint64 `json:"incarnation,omitempty"` // 0 if it is not known
 	// Planned means that the node is known to have been working when the subject was taken from it.
-	Planned bool
+	Planned bool `json:"planned,omitempty"`
 	// Vacant means that the subject had no holder for a while, and may have had a holder before.
-	Vacant bool
+	Vacant bool `json:"vacant,omitempty"`
 }
 
 // A hold is a period in which this node holds a subject.
 type hold struct {
-	Entry         // the cause is empty until the change is explained, and for a first holder
-	pending bool  // the change is being explained
-	end     Cause // empty while the hold lasts
-	endedAt time.Duration
-	earlier *hold // this node's hold before, about which the holder in between may still ask
+	Entry           // the cause is empty until the change is explained, and for a first holder
+	pending   bool  // the change is being explained
+	referrals uint8 // counts the nodes that a plan named, but that never held the subject
+	end       Cause // empty while the hold lasts
+	endedAt   time.Duration
+	earlier   *hold // this node's hold before, about which the holder in between may still ask
 }
 
 // NewRecorder returns a node's recorder. The caller must pass the questions of Topic to Answer.
@@ -92,10 +93,15 @@ func (r *Recorder) Began(s Subject, token fsm.Token) {
 	}
 	h := &hold{Entry: r.newEntry(s, token), earlier: last}
 	r.holds[s] = h
-	if former.Node == "" && !former.Vacant {
+	r.gatherLocked(h, former)
+}
+
+// gatherLocked has the beginning of a hold explained, unless the hold is the subject's first.
+func (r *Recorder) gatherLocked(h *hold, former Former) {
+	h.pending = former.Node != "" || former.Vacant
+	if !h.pending {
 		return
 	}
-	h.pending = true
 	r.unexplained++
 	r.gathering[former] = append(r.gathering[former], h)
 	if len(r.gathering[former]) == 1 {
@@ -119,7 +125,6 @@ func (r *Recorder) Vacated(s Subject) {
 	e := r.newEntry(s, h.Token)
 	e.Details = Details{From: h.To, Cause: h.end}
 	r.changes.add(e)
-	r.log(e)
 }
 
 // Forget drops what this node knows about a key that no node should hold.
