@@ -35,6 +35,15 @@ func TestWhy_Causes(t *testing.T) {
 			r.Add(nil)
 			r.check(r.Node(i).Drain(r.t.Context()))
 		}},
+		{"FailingWork", "unfit", func(r *whyRig, i int) {
+			r.broken.Store(r.Node(i))
+			for q, h := range r.ask(i) {
+				if h.Holder == r.Node(i).Name() {
+					r.check(r.sets[q.Set].Restart(r.t.Context(), q.Key))
+				}
+			}
+			time.Sleep(10 * time.Second)
+		}},
 		{"SlowNetwork", "unfit", func(r *whyRig, i int) {
 			r.Delay(i, (i+1)%3, 150*time.Millisecond, 0)
 			r.Delay(i, (i+2)%3, 150*time.Millisecond, 0)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,6 +29,7 @@ type whyRig struct {
 	sets    map[string]*task.Set[string] // on the node that started last
 	queries []admin.WhyQuery
 	running sync.WaitGroup
+	broken  atomic.Pointer[node.Node] // new runs fail there
 }
 
 type histories map[admin.WhyQuery]admin.KeyHistory
@@ -73,6 +75,9 @@ func (r *whyRig) work(i int) {
 		r.sets[name] = set
 		r.running.Go(func() { // Stops with the node or the test.
 			_ = set.Run(ctx, func(ctx context.Context, t *task.Task[string]) error {
+				if r.broken.Load() == n {
+					return errors.New("broken release")
+				}
 				if t.Value != "" {
 					return errors.New(t.Value)
 				}

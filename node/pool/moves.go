@@ -37,8 +37,8 @@ func (s *slot) recordEnd(lock *node.Lock) {
 
 func (s *slot) endCause(lock *node.Lock) moves.Cause {
 	v := s.view.Load()
-	_, registered := v.workers[s.n.ID()]
-	switch cause := s.recorder().HandOverCause(); {
+	own, registered := v.workers[s.n.ID()]
+	switch cause := s.recorder().HandOverCause(own.Restriction.Closed); {
 	case lock.Check() != nil:
 		return moves.LeaseExpired
 	case s.wanted.Err() != nil, syncx.IsClosed(s.shuttingDown):

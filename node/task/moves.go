@@ -34,13 +34,14 @@ func (p *plan) recordLocked(key string, e node.Event, next taskstore.Assignment)
 // endCauseLocked returns why the plan takes a key from this node.
 func (p *plan) endCauseLocked() moves.Cause {
 	w := p.follower.Load()
-	switch _, registered := p.workers[p.set.n.ID()]; {
+	own, registered := p.workers[p.set.n.ID()]
+	switch {
 	case w == nil || w.life.Err() != nil:
 		return moves.Shutdown
 	case !registered:
 		return moves.LeaseExpired
 	}
-	return p.set.recorder().HandOverCause()
+	return p.set.recorder().HandOverCause(own.Restriction.Closed)
 }
 
 // recordRetirementLocked notes why a supervisor that has had a run is retired.

@@ -26,7 +26,7 @@ func (o *Ownership) recordEndLocked(err error, leaseValid bool) {
 	cause := moves.Unknown
 	switch {
 	case errors.Is(err, base.ErrHandedOver):
-		cause = o.moves.HandOverCause()
+		cause = o.moves.HandOverCause(o.local.Restriction().Refuses(o.local.ID))
 	case o.store.Stalled():
 		cause = moves.Unfit
 	case !leaseValid:

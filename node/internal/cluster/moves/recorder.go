@@ -135,11 +135,15 @@ func (r *Recorder) Forget(s Subject) {
 	delete(r.holds, s)
 }
 
-// HandOverCause returns why this node would give up a valid hold now.
-func (r *Recorder) HandOverCause() Cause {
+// HandOverCause returns why this node would give up a valid hold now. failing means that the node has
+// asked for such work to leave, which comes before the verdict that the node is unfit.
+func (r *Recorder) HandOverCause(failing bool) Cause {
 	self, _ := r.peers.Gossip.Member(r.rt.ID.Node)
-	if self.Leaves {
+	switch {
+	case self.Leaves:
 		return Shutdown
+	case failing && !self.Drains:
+		return Unfit
 	}
 	return handOverCause(self)
 }
