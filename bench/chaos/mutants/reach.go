@@ -48,6 +48,11 @@ func reachMutants() []mutant {
 		from: "&Outages{led: now}",
 		to:   "&Outages{led: now + time.Hour}",
 	}, {
+		name: "follower-shortens-outage", pkg: expiry,
+		testPkg: expiry, run: "TestOutages_StartedAsFollower", check: "ShortOutage",
+		from: "if now-o.led <= 2*failover {",
+		to:   "now = min(o.led+2*failover, now)\nif true {",
+	}, {
 		name: "brief-owner-erases-outage", pkg: expiry,
 		testPkg: expiry, run: "TestOutages_SawLeader", check: "BriefOwner",
 		from: "length = max(length, o.last.length)",

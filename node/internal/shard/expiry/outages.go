@@ -37,13 +37,15 @@ type Outages struct {
 // an outage, because a restarted voter can make no promises before then.
 func NewOutages(now time.Duration) *Outages { return &Outages{led: now} }
 
-// StartedAsFollower must precede the first call of SawLeader if that leader is another replica. It omits the
-// time that a running replica needs to notice a lost leader, so that a restart during an ordinary failover is
-// no outage. If the leader has restarted too, it counts the whole time itself.
+// StartedAsFollower must precede the first call of SawLeader if that leader is another replica. A wait
+// that an ordinary failover explains is then no outage. A longer wait counts in full, as it does for the
+// leader, because this replica may take over before the leader has recorded any extension.
 func (o *Outages) StartedAsFollower(now, failover time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.led = min(o.led+2*failover, now)
+	if now-o.led <= 2*failover {
+		o.led = now
+	}
 }
 
 // SawLeader records that the replica has a leader, and whether that leader has claimed the shard. A gap of
