@@ -241,10 +241,9 @@ func TestOutage_RestartedVoters(t *testing.T) {
 					c.HealLink(i, (i+1)%3)
 				}
 				owner := c.AwaitOwner(1)
+				defer time.AfterFunc(holderReturnsAfter, c.Heal).Stop()
 				time.Sleep(500 * ms)
 				afterwards(c, owner)
-				time.Sleep(2 * sec)
-				c.Heal()
 				got, err := c.Node((owner+1)%3).ShardAt(1).RunOnce(harness.Within(t, time.Minute), "job", nil, harness.JobResult("second"))
 				if string(got) != "first" {
 					t.Errorf("got %q and %v, want the result of the first run", got, err)
