@@ -11,17 +11,22 @@ func upgradeMutants() []mutant {
 		to:   "c.dir.OfferedFormat(c.rt)",
 	}, {
 		name: "older-start-leaves-no-gap", pkg: "node/internal/storage/datadir",
-		testPkg: scenarios, run: "TestRollback_RestartsTheWait", check: early,
+		testPkg: scenarios, run: "TestRollback_RestartsTheWait/SingleNode", check: early,
 		from: "!known || starts.Last+1 != st.Incarnation",
 		to:   "!known",
 	}, {
 		name: "wait-ignores-new-nodes", pkg: upgrade,
-		testPkg: scenarios, run: "TestRollback_RestartsTheWait", check: early,
+		testPkg: scenarios, run: "TestRollback_RestartsTheWait/BriefNewNode", check: early,
 		from: "(!m.NoReplicas || slices.Contains(hosts, m.ID))",
 		to:   "slices.Contains(hosts, m.ID)",
 	}, {
+		name: "wait-ignores-vanished-node", pkg: upgrade,
+		testPkg: scenarios, run: "TestRollback_RestartsTheWait/NewNodeThatNeverAnswers", check: early,
+		from: "witnessed: now-v.began > peer.Proven",
+		to:   "witnessed: false",
+	}, {
 		name: "wait-runs-beside-older-binary", pkg: upgrade,
-		testPkg: scenarios, run: "TestRollback_RestartsTheWait", check: "the wait is too short",
+		testPkg: scenarios, run: "TestRollback_RestartsTheWait/LongRun", check: "the wait is too short",
 		from: "(answered || !running)",
 		to:   "(!answered && !running)",
 	}, {

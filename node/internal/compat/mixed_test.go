@@ -12,7 +12,8 @@ import (
 // Three processes roll from each release to the working tree and back, under load. If the release
 // needs MaxFormat for that, they then roll forward again and lift the hold. Nothing is lost, tokens
 // rise and held locks survive. The rollback kills the processes, as a failed upgrade might, so the
-// release must also recover what the working tree left in its write-ahead log.
+// release must also recover what the working tree left in its write-ahead log. With default
+// settings, the features that came after 0.6.0 run before the rollback.
 func TestMixed_UpgradeAndRollback(t *testing.T) {
 	rig.Require(t)
 	tree := rig.BuildTree(t)
@@ -26,16 +27,17 @@ func TestMixed_UpgradeAndRollback(t *testing.T) {
 
 			load := c.StartLoad()
 			load.AwaitProgress()
-			var hold rig.Config
-			if !isSince(t, version, firstWithDefaultRollback) {
-				hold = rig.Config{"MaxFormat": status.Format}
-			}
-			load.Roll(c.Stop, tree, hold)
-			load.Roll(c.Kill, release, nil)
-			if hold == nil {
+			if isSince(t, version, firstWithDefaultRollback) {
+				load.Roll(c.Stop, tree, nil)
+				checkRolledBack := useNewFeatures(t, c)
+				load.Roll(c.Kill, release, nil)
+				checkRolledBack()
 				load.Verify()
 				return
 			}
+			hold := rig.Config{"MaxFormat": status.Format}
+			load.Roll(c.Stop, tree, hold)
+			load.Roll(c.Kill, release, nil)
 
 			// One node is enough to hold the format, so a single further restart lifts the hold.
 			load.Restart(0, c.Stop, tree, hold)

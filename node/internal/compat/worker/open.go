@@ -1,4 +1,4 @@
-//go:build !slow && !snapshots && !soak
+//go:build !nextformat && !slow && !snapshots && !soak
 
 package main
 

@@ -63,9 +63,9 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 		return record(ctx, n.Shard(q.Key), q)
 	case "open-features", "change-entity", "entity", "allow", "count", "counter":
 		return w.features.do(ctx, n, q)
-	case "run-tasks", "put-task":
+	case "run-tasks", "fail-tasks", "put-task":
 		return r, tasks(ctx, n, q)
-	case "pause-task", "resume-task", "plan-recovery", "recover", "base":
+	case "pause-task", "resume-task", "plan-recovery", "recover", "base", "admin":
 		return control(ctx, n, q)
 	case "open-soak", "call", "pay", "discover", "observe", "usage":
 		return w.soak.do(ctx, n, &w.features, q)

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"log"
 	"strings"
 
@@ -23,6 +24,9 @@ func tasks(ctx context.Context, n *node.Node, q protocol.Request) error {
 		return set.Put(ctx, q.Key, q.Value)
 	}
 	background(q, func(ctx context.Context) error {
+		if q.Op == "fail-tasks" {
+			return set.Run(ctx, func(context.Context, *task.Task[string]) error { return errors.New("wrong password") })
+		}
 		return tenants.Run(ctx, n, set, func(err error) { log.Fatal(err) })
 	})
 	return nil

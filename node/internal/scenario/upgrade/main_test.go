@@ -63,9 +63,9 @@ func (c cluster) start(format uint32, nodes ...int) {
 }
 
 // follower returns a node that does not own the system shard. All nodes must be running.
-func (c cluster) follower() int {
-	return slices.IndexFunc(c.Nodes(), func(n *node.Node) bool { return !n.Status().Shards[0].Owned })
-}
+func (c cluster) follower() int { return (slices.IndexFunc(c.Nodes(), ownsSystemShard) + 1) % c.Len() }
+
+func ownsSystemShard(n *node.Node) bool { return n.Status().Shards[0].Owned }
 
 func (c cluster) status() node.UpgradeStatus {
 	c.t.Helper()

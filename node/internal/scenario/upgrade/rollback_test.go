@@ -4,6 +4,7 @@ package upgrade_test
 
 import (
 	"net/http"
+	"slices"
 	"testing"
 	"time"
 
@@ -41,6 +42,13 @@ func TestRollback_RestartsTheWait(t *testing.T) {
 		"BriefNewNode": {3, func(c cluster) {
 			i := c.Add(nil)
 			time.Sleep(time.Second)
+			c.Kill(i)
+		}},
+		"NewNodeThatNeverAnswers": {3, func(c cluster) {
+			owner := slices.IndexFunc(c.Nodes(), ownsSystemShard)
+			i := c.Add(nil)
+			c.Reject(i, owner)
+			time.Sleep(2 * time.Second)
 			c.Kill(i)
 		}},
 		// This node keeps running, but holds nothing.
