@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -92,13 +93,14 @@ func TestFailingWork_Variants(t *testing.T) {
 
 // If only new runs fail, the failing keys move once and no working key is stopped, not even on their node.
 func TestFailingWork_RotatedPassword(t *testing.T) {
-	for _, p := range allPlacements() {
+	t.Parallel()
+	for _, p := range placementsToRun(allPlacements(), onShards, perKeyClients, ownPartitions) {
 		t.Run(string(p), func(t *testing.T) {
 			withWorkRig(t, p, nil, func(_ *testing.T, r *workRig) {
 				r.warmUp()
 				first := r.busiest()
 				lost := r.workingOn(first)
-				if p == perKey || p == ownPartitions {
+				if p == perKeyClients || p == ownPartitions {
 					lost = lost[2:]
 				}
 				r.setFault(brokenEverywhere)
@@ -327,5 +329,22 @@ func TestFailingWork_Ignored(t *testing.T) {
 		r.wantAllReady()
 		r.takeCounts()
 		r.wantCalm(time.Minute, 0)
+	})
+}
+
+// Among more workers than a survey asks at first, a node finds its moved key and gets its trial.
+func TestFailingWork_LargePool(t *testing.T) {
+	if os.Getenv("OARLOCK_NIGHTLY") == "" {
+		t.Skip("the nightly run covers this test")
+	}
+	withWorkRig(t, ownPartitions, nil, func(_ *testing.T, r *workRig) {
+		for len(r.workers) < r.keys {
+			r.workers = append(r.workers, harness.AddClient(r.Cluster))
+		}
+		r.warmUp()
+		r.inflict(brokenOn(1))
+		r.awaitUnfit(1)
+		r.setFault(brokenOn())
+		r.within(time.Minute, "the node works again", func() bool { return r.Node(1).Unfit() == "" && len(r.workingOn(1)) > 0 })
 	})
 }

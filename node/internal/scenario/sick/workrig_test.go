@@ -90,13 +90,17 @@ type workRig struct {
 	stops   int // of runs that worked
 }
 
-// inPlacements runs a test in the usual placement. The nightly run covers all the given placements.
+// placementsToRun returns all placements in the nightly run, and otherwise the usual placements.
+func placementsToRun(all []workPlacement, usual ...workPlacement) []workPlacement {
+	if os.Getenv("OARLOCK_NIGHTLY") == "" {
+		return usual
+	}
+	return all
+}
+
 func inPlacements(t *testing.T, all []workPlacement, usual workPlacement, test func(*testing.T, *workRig)) {
 	t.Parallel()
-	if os.Getenv("OARLOCK_NIGHTLY") == "" {
-		all = []workPlacement{usual}
-	}
-	for _, p := range all {
+	for _, p := range placementsToRun(all, usual) {
 		t.Run(string(p), func(t *testing.T) { withWorkRig(t, p, nil, test) })
 	}
 }

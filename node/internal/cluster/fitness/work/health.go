@@ -31,8 +31,8 @@ func (m *Monitor) Summaries() (all []Summary) {
 }
 
 // FailingEverywhere returns the sets that have several keys, all of which keep failing. It asks no peer
-// unless some node has announced warnings. It returns nothing beside a peer of an earlier release, whose
-// keys may work.
+// unless some node has announced warnings. It returns nothing beside a peer that is silent or of an earlier
+// release, because its keys may work.
 func (m *Monitor) FailingEverywhere(ctx context.Context) []Name {
 	warns := func(p membership.Member) bool { return p.HasWarnings && p.State == membership.Alive }
 	warning := len(m.peers.Gossip.Select(warns))
@@ -45,7 +45,7 @@ func (m *Monitor) FailingEverywhere(ctx context.Context) []Name {
 		// If every node warns, a large sample has to do.
 		return refuted && s.asked >= min(warning, maxBatch) || s.asked >= maxBatch && warning > s.asked
 	})
-	if found.old > 0 {
+	if !found.complete() {
 		return nil
 	}
 	return allFailing(slices.Concat(own, found.reports))

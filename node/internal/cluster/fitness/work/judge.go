@@ -167,7 +167,7 @@ func (j *judge) forgetRepaired(e evidence) {
 func (j *judge) watch(e evidence) {
 	moved, bad := e.peers.failedElsewhere()
 	isMoved, isBad := among(moved), among(slices.Concat(bad, j.bad))
-	halted := e.peers.some(func(r report) bool { return r.Halted })
+	halted := e.peers.halted()
 	onlyBad := len(e.keys) > 0 && e.keys.count(isBad) == len(e.keys)
 	if onlyBad && len(e.keys) <= fewKeys && !halted {
 		j.blameless = true
@@ -274,7 +274,7 @@ func (j *judge) beginRest(now time.Time) {
 func (j *judge) beginTrial(e evidence) {
 	offers := e.peers.offers()
 	switch {
-	case e.peers.some(func(r report) bool { return r.Halted }):
+	case e.peers.halted():
 	case e.keys.most(key.fails): // These keys serve as well, and need not be taken from a peer.
 		if e.peers.some(report.isWitness) {
 			j.beginComparison(e)

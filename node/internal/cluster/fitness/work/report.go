@@ -57,8 +57,7 @@ func (j *judge) report(now time.Time, q question, local keys) report {
 		NewlyWorking: local.count(func(k key) bool { return k.worksSince(now.Add(-q.NewWithin)) }),
 		Halted:       j.phase == holding && j.many, Moved: j.followed, Bad: j.bad,
 	}
-	asked := local.filter(among(q.Keys))
-	for _, k := range asked {
+	for _, k := range local.filter(among(q.Keys)) {
 		switch {
 		case k.works():
 			r.Works = append(r.Works, k.id)
@@ -68,8 +67,7 @@ func (j *judge) report(now time.Time, q question, local keys) report {
 			r.Pending = append(r.Pending, k.id)
 		}
 	}
-	ownKeysFail := r.Lasting+r.Finished == 0 && r.Failing > asked.count(key.fails)
-	r.Suspect = j.unfit || ownKeysFail
+	r.Suspect = j.unfit || j.phase == comparing || !j.witnessed.IsZero()
 	if q.WantsOffers && j.phase == normal && r.isWitness() {
 		r.Offers = offersOf(local)
 	}
@@ -115,6 +113,8 @@ type survey struct {
 }
 
 func (s survey) some(matches func(report) bool) bool { return slices.ContainsFunc(s.reports, matches) }
+
+func (s survey) halted() bool { return s.some(func(r report) bool { return r.Halted }) }
 
 func (s survey) complete() bool { return s.silent == 0 && s.old == 0 }
 

@@ -1,0 +1,34 @@
+package main
+
+// failingWorkMutants break the rules that keep failing work from stopping the keys that work.
+func failingWorkMutants() []mutant {
+	const (
+		work, assign = "node/internal/cluster/fitness/work", "node/internal/cluster/assign"
+		restriction  = "got the restriction"
+	)
+	return []mutant{{
+		name: "shared-outage-moves-work", pkg: work, testPkg: work, run: "TestJudge_Suspicion", check: restriction,
+		from: " || !e.peers.some(report.isWitness) {",
+		to:   " {",
+	}, {
+		name: "end-of-outage-moves-work", pkg: work, testPkg: work, run: "TestJudge_Suspicion", check: restriction,
+		from: "!e.keys.most(persists)",
+		to:   "e.keys.count(persists) == 0",
+	}, {
+		name: "bad-key-keeps-moving", pkg: work, testPkg: work, run: "TestJudge_BadKey", check: restriction,
+		from: "among(slices.Concat(bad, j.bad))",
+		to:   "among(bad)",
+	}, {
+		name: "comparison-moves-lasting-runs", pkg: work, testPkg: work, run: "TestJudge_SparesLastingRuns", check: restriction,
+		from: "k.fails() && e.lasting[k.unit] == 0",
+		to:   "k.fails()",
+	}, {
+		name: "trials-after-rotated-password", pkg: work, testPkg: work, run: "TestJudge_TrialFailsEverywhere", check: restriction,
+		from: "j.enter(holding, e.now)",
+		to:   "j.beginRest(e.now)",
+	}, {
+		name: "closed-worker-loses-working-keys", pkg: assign, testPkg: assign, run: "TestPlan_Restriction", check: "got the table",
+		from: "r.Closed && tier == TierFit && !r.Refuses(unit)",
+		to:   "false",
+	}}
+}
