@@ -348,3 +348,19 @@ func TestFailingWork_LargePool(t *testing.T) {
 		r.within(time.Minute, "the node works again", func() bool { return r.Node(1).Unfit() == "" && len(r.workingOn(1)) > 0 })
 	})
 }
+
+// A halted rollout does not resume because the peers have no working runs for a while.
+func TestFailingWork_HaltOutlastsOutages(t *testing.T) {
+	withWorkRig(t, perKeyClients, nil, func(_ *testing.T, r *workRig) {
+		r.warmUp()
+		r.replace(1, 0, brokenOn(1))
+		r.awaitUnfit(1)
+		r.inflict(brokenEverywhere)
+		r.wantHalted(1, 10*time.Second)
+		r.setFault(brokenOn(1))
+		r.Kill(0)
+		time.Sleep(40 * time.Second)
+		r.Restart(0)
+		r.wantHalted(1, 40*time.Second)
+	})
+}

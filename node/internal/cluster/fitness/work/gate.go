@@ -103,6 +103,9 @@ func (s *Set) holdsGate(ctx context.Context) bool {
 	if j.blameless || slices.ContainsFunc(local, key.works) {
 		return false
 	}
+	if j.unfit { // A later outage of the peers must not resume the rollout. The fix is another process.
+		return true
+	}
 	if due := arriving || len(local) > 0; !hadWork && (!due || s.overdue()) {
 		return false
 	}

@@ -21,6 +21,9 @@ const (
 	// The pause before a trial doubles between these bounds. It begins anew after maxRest without a suspicion.
 	minRest = 30 * time.Second
 	maxRest = 8 * time.Minute
+	// noTrialTime is how long a trial must be impossible before the node is fit without a trial. The peers
+	// also have no keys while a quorum is lost.
+	noTrialTime = 90 * time.Second
 	// gossipTime is how long planners may take to hear that the node is fit.
 	gossipTime = 3 * time.Second
 	// fewKeys is how many failing keys can be all that a node has by mere chance.
@@ -76,8 +79,9 @@ type judge struct {
 	bad       []uint64      // keys that fail on other nodes too
 	refused   assign.Units
 
-	rest  time.Duration
-	trial []uint64 // one unit or none
+	rest    time.Duration
+	trial   []uint64  // one unit or none
+	noTrial time.Time // since when a trial is impossible, or zero
 }
 
 // restriction returns what the node asks of owners and planners.
@@ -132,7 +136,8 @@ func (j *judge) step(e evidence) {
 
 func (j *judge) enter(next phase, now time.Time) {
 	j.phase, j.entered = next, now
-	j.witnessed, j.refused, j.trial = time.Time{}, "", nil
+	j.witnessed, j.noTrial = time.Time{}, time.Time{}
+	j.refused, j.trial = "", nil
 	if next != holding {
 		j.followed = nil
 	}
@@ -272,7 +277,8 @@ func (j *judge) beginRest(now time.Time) {
 // beginTrial asks for a unit that works on a peer. If no trial is possible although the peers do not
 // fail, the node must get its share without a trial.
 func (j *judge) beginTrial(e evidence) {
-	offers := e.peers.offers()
+	offers, noTrial := e.peers.offers(), cmp.Or(j.noTrial, e.now)
+	j.noTrial = time.Time{}
 	switch {
 	case e.peers.halted():
 	case e.keys.most(key.fails): // These keys serve as well, and need not be taken from a peer.
@@ -283,7 +289,10 @@ func (j *judge) beginTrial(e evidence) {
 		j.enter(trying, e.now)
 		j.trial = offers[:1]
 	case e.peers.answered() && !e.peers.some(report.isUndecided):
-		j.acquit(e.now)
+		j.noTrial = noTrial
+		if e.now.Sub(noTrial) >= noTrialTime {
+			j.acquit(e.now)
+		}
 	}
 }
 
