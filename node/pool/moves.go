@@ -15,15 +15,29 @@ func (p *Pool) subject(id partitionID) moves.Subject {
 }
 
 // recordAssigned notes which worker an earlier view had for a partition that comes to this node.
-func (w *worker) recordAssigned(id partitionID, reason assign.Reason, earlier *view) {
+func (p *Pool) recordAssigned(id partitionID, reason assign.Reason, earlier, current *view) {
 	former := moves.Former{Node: earlier.assignee(id.index)}
 	switch {
 	case former.Node == "":
 		former.Vacant = len(earlier.table) > 0
-	case former.Node != w.n.ID():
-		former.Planned = reason != assign.Failed && reason != assign.Placed && w.view.Load().workers[former.Node].active()
+	case former.Node != p.n.ID():
+		former.Planned = reason != assign.Failed && reason != assign.Placed && current.workers[former.Node].active()
 	}
-	w.recorder().Assigned(w.subject(id), former)
+	p.recorder().Assigned(p.subject(id), former)
+}
+
+// recordStep notes the partitions that one step brings to this node. A worker that catches up sees only the
+// result of several steps, and would miss that its partition has been elsewhere.
+func (p *Pool) recordStep(before assign.Table, current *view) {
+	earlier, self := &view{table: before}, p.n.ID()
+	if current.sharesTable(earlier) {
+		return
+	}
+	for index, slot := range current.table {
+		if slot.Worker == self && earlier.assignee(index) != self {
+			p.recordAssigned(partitionID{len(current.table), index}, slot.Reason, earlier, current)
+		}
+	}
 }
 
 // recordEnd notes why the slot is about to give up its lock.

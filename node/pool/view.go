@@ -127,11 +127,13 @@ func (p *Pool) watch(ctx context.Context) error {
 				return err
 			}
 		}
+		before := next.table
 		if event.Type == node.EventDelete {
 			next.delete(key)
 		} else if err := next.put(key, event.Record.Value); err != nil {
 			return err
 		}
+		p.recordStep(before, next)
 		if !event.More && len(events) == 0 {
 			next.revision = event.Revision
 			p.publish(next)

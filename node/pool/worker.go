@@ -124,7 +124,7 @@ func (w *worker) followPlan(ctx context.Context, slots *sync.WaitGroup) {
 		table, gossiped := w.expectedTable(v)
 		for index, slot := range table {
 			if id := (partitionID{len(table), index}); slot.Worker == self && retire[id] == nil {
-				w.recordAssigned(id, slot.Reason, earlier)
+				w.recordAssigned(id, slot.Reason, earlier, v)
 				retire[id] = w.startSlot(ctx, id, slots)
 			}
 		}

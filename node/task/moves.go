@@ -28,6 +28,8 @@ func (p *plan) recordLocked(key string, e node.Event, next taskstore.Assignment)
 		recorder.Assigned(subject, moves.Former{Node: last.Holder, Planned: last.Next == self && registered && former.stays()})
 	case last.Holder == self:
 		recorder.Ended(subject, p.endCauseLocked())
+	case e.Listed: // The key may have left while the plan was being loaded again.
+		recorder.Ended(subject, moves.Unknown)
 	}
 }
 

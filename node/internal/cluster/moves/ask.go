@@ -107,7 +107,7 @@ func (r *Recorder) referralFor(s Subject) (Former, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	former, ok := r.formers[s]
-	return former, ok && former.Node != r.rt.ID.Node
+	return former, ok
 }
 
 func (r *Recorder) entryOf(ctx context.Context, s selector) Entry {

@@ -96,7 +96,8 @@ func (r *Recorder) followReferrals(found *evidence, holds []*hold) (rest []*hold
 	for i, h := range holds {
 		former, referred := found.answer.Referrals[i]
 		returning := former.Node == r.rt.ID.Node && found.answer.Ends[i] != "" // The subject is already due back there.
-		if referred && !returning && h.referrals < maxReferrals {
+		leadsOn := former != found.former && !returning
+		if referred && leadsOn && h.referrals < maxReferrals {
 			h.referrals++
 			r.gatherLocked(h, former)
 			continue

@@ -66,15 +66,17 @@ func NewRecorder(rt *base.Runtime, name string, peers *peer.Client, dir *datadir
 	}
 }
 
-// Assigned notes who had a subject before the next call of Began.
+// Assigned notes who had a subject before the next call of Began, unless this node holds the subject.
 func (r *Recorder) Assigned(s Subject, former Former) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.formers[s] = former
+	if h := r.holds[s]; h == nil || h.end != "" {
+		r.formers[s] = former
+	}
 }
 
-// Began records that this node holds a subject. Without a call of Assigned, the former holder is this
-// node, and nothing changes unless the former hold has ended.
+// Began records that this node holds a subject, unless that is known. Without a call of Assigned, the node
+// has regained its own hold, or is the first holder.
 func (r *Recorder) Began(s Subject, token fsm.Token) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -82,13 +84,12 @@ func (r *Recorder) Began(s Subject, token fsm.Token) {
 	delete(r.formers, s)
 	last := r.holds[s]
 	if last != nil {
+		if last.end == "" {
+			return
+		}
 		if !assigned {
 			former.Node = r.rt.ID.Node
 		}
-		if last.end == "" && former.Node == r.rt.ID.Node {
-			return
-		}
-		r.endLocked(last, Unknown)
 		last.earlier = nil
 	}
 	h := &hold{Entry: r.newEntry(s, token), earlier: last}
@@ -113,7 +114,9 @@ func (r *Recorder) gatherLocked(h *hold, former Former) {
 func (r *Recorder) Ended(s Subject, cause Cause) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.endLocked(r.holds[s], cause)
+	if h := r.holds[s]; h != nil && h.end == "" {
+		h.end, h.endedAt = cause, r.rt.Clock.Now()
+	}
 }
 
 // Vacated records that no node takes over after the hold that has just ended. The plan then forgets this
@@ -200,12 +203,6 @@ func (r *Recorder) await(ctx context.Context, holds func() bool) {
 func (r *Recorder) newEntry(s Subject, token fsm.Token) Entry {
 	at := r.rt.Env.Date().Truncate(time.Millisecond).UTC()
 	return Entry{Subject: s, Token: token, At: at, Details: Details{To: Node{r.rt.ID.Node, r.name}}}
-}
-
-func (r *Recorder) endLocked(h *hold, cause Cause) {
-	if h != nil && h.end == "" {
-		h.end, h.endedAt = cause, r.rt.Clock.Now()
-	}
 }
 
 func (r *Recorder) forgetEnded() {
