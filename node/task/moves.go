@@ -51,7 +51,8 @@ func (s *supervisor) recordRetirementLocked(cause error) {
 	if s.retired || s.current == nil {
 		return
 	}
-	switch runner := s.holder.runner; {
+	runner := s.holder.runner
+	switch {
 	case errors.Is(cause, ErrChanged):
 		runner.recorder().Restarted(runner.name, s.key, s.current.token, moves.Changed)
 	case errors.Is(cause, ErrRestarted):

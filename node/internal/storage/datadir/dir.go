@@ -144,7 +144,7 @@ func (d *Dir) beginIncarnation(e *env.Env, maxFormat uint32) error {
 	}
 	d.state.Incarnation++
 	d.lastExit = d.state.Exit
-	d.state.Exit = Exit{Incarnation: d.state.Incarnation}
+	d.state.Exit = newExit(d.state.Incarnation)
 	d.state.noteSupport(maxFormat)
 	others, err := d.acquireRunLock()
 	if err != nil {

@@ -1,11 +1,16 @@
 package datadir
 
+import "fmt"
+
 // An Exit says how a process of the node ends. It names the incarnation, because release 0.6.0 preserves
 // the field without updating it.
 type Exit struct {
-	Incarnation uint64 `json:"incarnation"`
+	Incarnation string `json:"incarnation"`
 	Graceful    bool   `json:"graceful,omitempty"`
 }
+
+// newExit pads the incarnation, so that the field does not grow with restarts.
+func newExit(incarnation uint64) Exit { return Exit{Incarnation: fmt.Sprintf("%010d", incarnation)} }
 
 // MarkShutdown records that this process is stopping gracefully.
 func (d *Dir) MarkShutdown() error {
@@ -19,5 +24,5 @@ func (d *Dir) MarkShutdown() error {
 // LastExit reports whether the node's previous process called MarkShutdown, if that is known.
 func (d *Dir) LastExit() (graceful, known bool) {
 	last := d.lastExit
-	return last.Graceful, last.Incarnation != 0 && last.Incarnation+1 == d.opened.Incarnation
+	return last.Graceful, last.Incarnation == newExit(d.opened.Incarnation-1).Incarnation
 }
