@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"slices"
 
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -48,7 +47,7 @@ func ForgetPlan(e *env.Env, dir string) error {
 	} else if err != nil {
 		return fmt.Errorf("forget plan: %w: %q is not a node's directory: %w", base.ErrInvalid, dir, err)
 	}
-	d, err := Open(e, dir, math.MaxUint32)
+	d, err := Open(e, dir, anyFormat)
 	if err != nil {
 		return fmt.Errorf("forget plan: %w", err)
 	}

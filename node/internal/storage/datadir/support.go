@@ -1,6 +1,13 @@
 package datadir
 
-import "github.com/oarlock/oarlock/node/internal/base"
+import (
+	"math"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+)
+
+// anyFormat opens a directory of any format for a tool that runs no node, and so supports no format.
+const anyFormat = math.MaxUint32
 
 // Starts is a range of consecutive incarnations.
 type Starts struct {
@@ -11,6 +18,9 @@ type Starts struct {
 // noteSupport adds the current incarnation to the range of each delayed format that the binary supports.
 // An older binary counts its incarnation too, but extends no range, so its start leaves a gap.
 func (st *State) noteSupport(binaryFormat uint32) {
+	if binaryFormat == anyFormat {
+		return
+	}
 	for format := uint32(base.LastImmediateFormat + 1); format <= binaryFormat; format++ {
 		starts, known := st.Supported[format]
 		if !known || starts.Last+1 != st.Incarnation {
