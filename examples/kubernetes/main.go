@@ -8,8 +8,10 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
+	"os"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/app"
@@ -53,6 +55,9 @@ func (s service) put(w http.ResponseWriter, r *http.Request) {
 
 // work serves one tenant. It runs in one pod at a time.
 func (s service) work(ctx context.Context, t *task.Task[tenant]) error {
+	if err := connect(); err != nil {
+		return err
+	}
 	t.Serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		usage, err := s.node.Shard(t.Key).Guarded(t).Add(r.Context(), "usage/"+t.Key, 1)
 		if err != nil {
@@ -62,5 +67,13 @@ func (s service) work(ctx context.Context, t *task.Task[tenant]) error {
 		_, _ = fmt.Fprintln(w, usage) // The client may be gone.
 	}))
 	<-ctx.Done()
+	return nil
+}
+
+// connect stands for the login to a tenant's database. It lets you rehearse a broken release.
+func connect() error {
+	if os.Getenv("DATABASE_PASSWORD") == "wrong" {
+		return errors.New("the database has refused the password")
+	}
 	return nil
 }

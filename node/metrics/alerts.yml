@@ -98,6 +98,38 @@ groups:
           summary: Work of the kind {{ $labels.kind }} keeps failing{{ with $labels.name }} in {{ . }}{{ end }}.
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockworkfailing
 
+      # OarlockWorkFailing stays quiet once the work has left the node, and OarlockNodeUnfit takes ten minutes.
+      - alert: OarlockWorkFailsOnNode
+        expr: max by (job, member) (oarlock_member_unfit{reason="work"}) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: Work fails on node {{ $labels.member }}, but succeeds on other nodes.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockworkfailsonnode
+
+      - alert: OarlockRolloutHalted
+        expr: oarlock_work_awaited > 0
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: The node is not ready, because no run of the kind {{ $labels.kind }} has worked{{ with $labels.name }} in {{ . }}{{ end }}.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockrollouthalted
+
+      # The verdict also covers nodes that are not scraped, and those of releases that report no working keys.
+      - alert: OarlockAllKeysFailing
+        expr: |
+          sum by (job, kind, name) (oarlock_work_failing) >= 2
+            and sum by (job, kind, name) (oarlock_work_working) == 0
+            and on (job) oarlock_health{verdict="healthy"} == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: All work of the kind {{ $labels.kind }} fails{{ with $labels.name }} in {{ . }}{{ end }}.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockallkeysfailing
+
       - alert: OarlockLiveValueInvalid
         expr: max by (job, shard, key) (oarlock_live_value_invalid) == 1
         for: 2m

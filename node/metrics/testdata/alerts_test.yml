@@ -430,3 +430,60 @@ tests:
             exp_annotations:
               summary: Less than 10% of the disk is free.
               runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockdiskfilling
+
+  # Two nodes report a3. Node b2 has another reason, and c2 was rolled back.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_member_unfit{job="a",instance="a1",member="a3",reason="work"}', values: '1x2'}
+      - {series: 'oarlock_member_unfit{job="a",instance="a2",member="a3",reason="work"}', values: '1x2'}
+      - {series: 'oarlock_member_unfit{job="b",instance="b1",member="b2",reason="pauses"}', values: '1x2'}
+      - {series: 'oarlock_member_unfit{job="c",instance="c1",member="c2",reason="work"}', values: '1 1 stale'}
+    alert_rule_test:
+      - alertname: OarlockWorkFailsOnNode
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: a, member: a3, severity: warning}
+            exp_annotations:
+              summary: Work fails on node a3, but succeeds on other nodes.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockworkfailsonnode
+
+  # In job b, a good rollout waits for one node after another.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_work_awaited{job="a",instance="a1",kind="task",name="tenants"}', values: '1x4'}
+      - {series: 'oarlock_work_awaited{job="b",instance="b1",kind="task",name="tenants"}', values: '1 1 1 0 0'}
+      - {series: 'oarlock_work_awaited{job="b",instance="b2",kind="task",name="tenants"}', values: '0 0 0 1 1'}
+    alert_rule_test:
+      - alertname: OarlockRolloutHalted
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, kind: task, name: tenants, severity: warning}
+            exp_annotations:
+              summary: The node is not ready, because no run of the kind task has worked in tenants.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockrollouthalted
+
+  # The set feeds works on a2, and the set report has one key. In job b, keys work on a node of an earlier release.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_work_failing{job="a",instance="a1",kind="task",name="tenants"}', values: '1x2'}
+      - {series: 'oarlock_work_working{job="a",instance="a1",kind="task",name="tenants"}', values: '0x2'}
+      - {series: 'oarlock_work_failing{job="a",instance="a2",kind="task",name="tenants"}', values: '1x2'}
+      - {series: 'oarlock_work_working{job="a",instance="a2",kind="task",name="tenants"}', values: '0x2'}
+      - {series: 'oarlock_work_failing{job="a",instance="a1",kind="task",name="feeds"}', values: '9x2'}
+      - {series: 'oarlock_work_working{job="a",instance="a1",kind="task",name="feeds"}', values: '0x2'}
+      - {series: 'oarlock_work_failing{job="a",instance="a2",kind="task",name="feeds"}', values: '0x2'}
+      - {series: 'oarlock_work_working{job="a",instance="a2",kind="task",name="feeds"}', values: '9x2'}
+      - {series: 'oarlock_work_failing{job="a",instance="a1",kind="task",name="report"}', values: '1x2'}
+      - {series: 'oarlock_work_working{job="a",instance="a1",kind="task",name="report"}', values: '0x2'}
+      - {series: 'oarlock_work_failing{job="b",instance="b1",kind="task",name="tenants"}', values: '9x2'}
+      - {series: 'oarlock_work_working{job="b",instance="b1",kind="task",name="tenants"}', values: '0x2'}
+      - {series: 'oarlock_health{job="a",instance="a1",verdict="healthy"}', values: '0x2'}
+      - {series: 'oarlock_health{job="b",instance="b1",verdict="healthy"}', values: '1x2'}
+    alert_rule_test:
+      - alertname: OarlockAllKeysFailing
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: a, kind: task, name: tenants, severity: critical}
+            exp_annotations:
+              summary: All work of the kind task fails in tenants.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockallkeysfailing
