@@ -28,12 +28,16 @@ func TestLasting(t *testing.T) {
 			severity = schedule.Severity(0.6 + 0.9*rand.New(rand.NewPCG(seed, 0)).Float64())
 		}
 		faults := func(v *virtualCluster) []schedule.LastingFault {
-			return append(v.lastingFaults(severity), severity.AllSlowDisks(v.slowDisk))
+			return append(v.lastingFaults(severity), severity.AllSlowDisks(v.slowDisk), schedule.FailingWork(v.failWork))
 		}
 		for i, f := range faults(nil) {
 			t.Run(fmt.Sprint(f.Name, "/seed=", seed), func(t *testing.T) {
 				t.Parallel()
-				h := runLasting(t, nodes, 3, seed, append(workload.All(), workload.Steady), func(s *schedule.Schedule, v *virtualCluster) {
+				shards := 3
+				if f.Name == history.FailingWork {
+					shards = 3 * nodes // A single failing shard would look like a bad key.
+				}
+				h := runLasting(t, nodes, shards, seed, append(workload.All(), workload.Steady), func(s *schedule.Schedule, v *virtualCluster) {
 					s.Lasting = &faults(v)[i]
 				})
 				t.Log(strings.Join(summarizeLasting(h), "\n"))

@@ -15,6 +15,10 @@ const (
 	longestSharedGap = 10 * time.Second
 	// longestSlowLeaderGap bounds the time without a write in a shard whose leader has become slow.
 	longestSlowLeaderGap = 15 * time.Second
+	// meanGoalPercent and longestTrialGap replace goalPercent beside a node whose work fails, because
+	// each trial of that node stops a shard or a partition.
+	meanGoalPercent = 97
+	longestTrialGap = 15 * time.Second
 )
 
 // An Availability describes one shard, partition or schedule during a lasting fault.
@@ -75,6 +79,10 @@ func availability(h history.Events, r *Result) {
 		if len(all) == 0 {
 			r.failf(m.Start, "no steady work was recorded")
 		}
+		if m.Name == history.FailingWork {
+			meanAvailability(all, history.ShardWork, m, r)
+			meanAvailability(all, history.PartitionWork, m, r)
+		}
 		for _, a := range all {
 			r.Checked++
 			switch {
@@ -86,11 +94,29 @@ func availability(h history.Events, r *Result) {
 				if a.Gap > longestSharedGap || a.Holds != 1 {
 					r.failf(m.Start, "%s had %d holds and a gap of %.1fs, want one hold and at most %v", a.Name, a.Holds, a.Gap.Seconds(), longestSharedGap)
 				}
+			case m.Name == history.FailingWork:
+				if a.Gap > longestTrialGap {
+					r.failf(m.Start, "%s completed no write for %.1fs, want at most %v", a.Name, a.Gap.Seconds(), longestTrialGap)
+				}
 			case a.Percent < goalPercent:
 				r.failf(m.Start, "%s completed a write in %.1f%% of the seconds, want %d%%", a.Name, a.Percent, goalPercent)
 			case a.Class == history.ShardWork && m.Name == history.SlowLinks && a.Outage > longestSlowLeaderGap:
 				r.failf(m.Start, "%s completed no write for %.1fs, want at most %v", a.Name, a.Outage.Seconds(), longestSlowLeaderGap)
 			}
 		}
+	}
+}
+
+// meanAvailability checks the units of one class together.
+func meanAvailability(all []Availability, class string, measured *history.Event, r *Result) {
+	var sum, units float64
+	for _, a := range all {
+		if a.Class == class {
+			sum += a.Percent
+			units++
+		}
+	}
+	if sum < meanGoalPercent*units {
+		r.failf(measured.Start, "the average %s completed a write in %.1f%% of the seconds, want %d%%", class, sum/units, meanGoalPercent)
 	}
 }

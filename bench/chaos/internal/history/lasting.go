@@ -19,3 +19,6 @@ const (
 
 // SlowLinks is the Name of the lasting fault that delays a node's packets.
 const SlowLinks = "slow-links"
+
+// FailingWork is the Name of the lasting fault that makes a node's steady callbacks return errors.
+const FailingWork = "failing-work"

@@ -42,6 +42,7 @@ type Log struct {
 	open     map[uint64]*Event                // events with an unknown outcome, by ID
 	progress map[int]map[string]time.Duration // by node and activity
 	holds    map[string]*Event                // by name: the hold with the highest token
+	beats    map[string]*Event                // by name: the latest beat
 	ids      map[int]string                   // by node: its latest UUID
 }
 
@@ -52,6 +53,7 @@ func (l *Log) Add(e Event) {
 	if l.open == nil {
 		l.open, l.progress = map[uint64]*Event{}, map[int]map[string]time.Duration{}
 		l.holds, l.ids = map[string]*Event{}, map[int]string{}
+		l.beats = map[string]*Event{}
 	}
 	if e.Kind == Progress {
 		if l.progress[e.Node] == nil {
@@ -78,6 +80,8 @@ func (l *Log) Add(e Event) {
 	case Started:
 		l.ids[e.Node] = e.Value
 		delete(l.progress, e.Node) // the new process declares its own activities
+	case Beat:
+		l.beats[e.Name] = stored
 	case Hold:
 		if old := l.holds[e.Name]; old == nil || old.Token < e.Token {
 			l.holds[e.Name] = stored
@@ -93,6 +97,23 @@ func (l *Log) Holder(name string) int {
 		return e.Node
 	}
 	return 0
+}
+
+// Share returns how many units of a class of steady work had their latest beat on the node, and how
+// many units there are.
+func (l *Log) Share(node int, class string) (held, all int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range l.beats {
+		if e.Note != class {
+			continue
+		}
+		all++
+		if e.Node == node {
+			held++
+		}
+	}
+	return held, all
 }
 
 // NodeID returns the UUID with which the node last started.

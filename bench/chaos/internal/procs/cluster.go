@@ -83,6 +83,9 @@ func (c *Cluster) Faults() []schedule.Fault {
 // LastingFaults returns all lasting faults that the cluster supports.
 func (c *Cluster) LastingFaults() []schedule.LastingFault {
 	faults := append(c.Severity.ProcessFaults(c, c.slowDisk), c.Severity.AllSlowDisks(c.slowDisk), c.Severity.AllBusy(c.busy))
+	if c.Release == "" { // Up to 0.6.0, failing work stays on its node.
+		faults = append(faults, schedule.FailingWork(c.failWork))
+	}
 	if hardware, ok := c.Machines.(schedule.Hardware); ok {
 		faults = append(faults, c.Severity.HardwareFaults(hardware)...)
 	}
@@ -94,6 +97,8 @@ func (c *Cluster) slowDisk(i int, delay time.Duration) {
 }
 
 func (c *Cluster) busy(i, goroutines int) { c.addStrain(i, worker.Strain{Busy: goroutines}) }
+
+func (c *Cluster) failWork(i int, on bool) { c.addStrain(i, worker.Strain{FailWork: on}) }
 
 // addStrain sets what the running process of node i bears in addition to Config.Strain.
 func (c *Cluster) addStrain(i int, s worker.Strain) {

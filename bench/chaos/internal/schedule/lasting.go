@@ -40,8 +40,39 @@ func (s *Schedule) runLasting(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("inject %s on %s: %w", f.Name, target, err)
 	}
+	if f.ReturnWithin > 0 {
+		s.awaitReturn(ctx, e.Node)
+	}
 	_, err = s.awaitRecovery(ctx)
 	return err
+}
+
+// awaitReturn waits until the healed node works on its share of the shards and partitions.
+func (s *Schedule) awaitReturn(ctx context.Context, node int) {
+	e := s.recorder.New(history.Event{Kind: history.Recovery})
+	for waited := time.Duration(0); sleep(ctx, pollInterval); waited += pollInterval {
+		e.Note = s.missingShare(node)
+		if e.Note == "" {
+			s.recorder.Finish(e, history.OK)
+			s.logf(e.Start, fmt.Sprintf("node %d has its share again after %.1fs", node, (s.Now()-e.Start).Seconds()))
+			return
+		}
+		if waited >= s.Lasting.ReturnWithin {
+			s.recorder.Finish(e, history.Failed)
+			return
+		}
+	}
+}
+
+// missingShare describes the work of which the node has too little, or returns "". A balance may
+// leave a node one unit short.
+func (s *Schedule) missingShare(node int) string {
+	for _, class := range []string{history.ShardWork, history.PartitionWork} {
+		if held, all := s.Log.Share(node, class); held < all/s.Nodes-1 {
+			return fmt.Sprintf("node %d works on %d of %d %ss", node, held, all, class)
+		}
+	}
+	return ""
 }
 
 // measure keeps the fault going for adaptTime and Duration. The fault then continues until every

@@ -20,6 +20,8 @@ type LastingFault struct {
 	Phases []Phase
 	// Heal, if not nil, ends the fault. A node that is down is started afterwards in any case.
 	Heal func(node int) error
+	// ReturnWithin, if not zero, is the time in which the healed node must get its share of the work back.
+	ReturnWithin time.Duration
 }
 
 // A Phase is one step of a LastingFault.
@@ -83,6 +85,14 @@ func (s Severity) AllBusy(busy func(i, goroutines int)) LastingFault {
 	return LastingFault{
 		Name: "all-busy", Details: fmt.Sprintf("runs %d busy goroutines", goroutines), Shared: true,
 		Phases: []Phase{{set(busy, goroutines), untilHealed}}, Heal: set(busy, 0),
+	}
+}
+
+// FailingWork returns the lasting fault that makes the steady callbacks of one node fail.
+func FailingWork(failWork func(i int, on bool)) LastingFault {
+	return LastingFault{
+		Name: history.FailingWork, Details: "has callbacks that fail",
+		Phases: []Phase{{set(failWork, true), untilHealed}}, Heal: set(failWork, false), ReturnWithin: 10 * time.Minute,
 	}
 }
 

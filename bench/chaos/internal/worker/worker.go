@@ -56,10 +56,11 @@ type Spec struct {
 	Epoch time.Duration
 }
 
-// A Strain slows a node down. Each Strain that follows the Spec on standard input replaces the last.
+// A Strain impairs a node. Each Strain that follows the Spec on standard input replaces the last.
 type Strain struct {
 	Busy      int // goroutines that occupy the scheduler
 	SyncDelay time.Duration
+	FailWork  bool
 }
 
 // Clock reads a monotonic clock that all processes of the machine share.
@@ -117,7 +118,7 @@ func run() error {
 	if spec.Steady {
 		c.Only = append(workload.All(), workload.Steady)
 	}
-	go applyStrains(n, strains)    // stops with the process
+	go applyStrains(n, c, strains) // stops with the process
 	go c.Run(context.Background()) // stops with the process
 	select {
 	case <-n.Done():
@@ -142,9 +143,10 @@ func listen(bind string) (*workload.Web, error) {
 	return &workload.Web{Listener: l, Dial: new(net.Dialer).DialContext}, err
 }
 
-func applyStrains(n *probe.Node, strains <-chan Strain) {
+func applyStrains(n *probe.Node, c *workload.Client, strains <-chan Strain) {
 	for s := <-strains; ; {
 		n.SlowDisk(s.SyncDelay)
+		c.FailWork.Store(s.FailWork)
 		if s.Busy > 0 {
 			runtime.GOMAXPROCS(2) // The same number then means the same load on every machine.
 		}

@@ -4,6 +4,7 @@ package workload
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -28,14 +29,12 @@ func Steady(c *Client) {
 	shards := c.steadyWork(history.ShardWork, 1, c.Shards)
 	c.Go(func(ctx context.Context) {
 		_ = c.N.Own(ctx, nil, func(ctx context.Context, o node.Ownership) error { // ends with ctx or the node
-			shards[o.Shard().ID()].write(ctx, o.Shard(), o)
-			return nil
+			return shards[o.Shard().ID()].write(ctx, o.Shard(), o)
 		})
 	})
 	partitions := c.steadyWork(history.PartitionWork, 0, steadyPartitions)
 	c.ownPool("steady", steadyPartitions, func(ctx context.Context, part *pool.Partition) error {
-		partitions[part.Index()].write(ctx, part.Shard(), part)
-		return nil
+		return partitions[part.Index()].write(ctx, part.Shard(), part)
 	})
 	for shard, work := range c.steadyWork(history.ScheduleWork, 1, min(steadySchedules, c.Shards)) {
 		c.Go(func(ctx context.Context) { work.schedule(ctx, shard) })
@@ -77,15 +76,19 @@ func (u steadyUnit) beat(token node.Token) {
 	u.progress(u.c.Now())
 }
 
-// write makes guarded writes at a fixed rate until ctx ends.
-func (u steadyUnit) write(ctx context.Context, s *node.Shard, h node.Hold) {
+// write makes guarded writes at a fixed rate until ctx ends or FailWork is set.
+func (u steadyUnit) write(ctx context.Context, s *node.Shard, h node.Hold) error {
 	for ctx.Err() == nil {
+		if u.c.FailWork.Load() {
+			return errors.New("the lab fails the work of this node")
+		}
 		began := time.Now()
 		if _, err := s.Guarded(h).Put(ctx, "steady/"+u.name, nil, nil); err == nil {
 			u.beat(h.Token())
 		}
 		sleep(ctx, steadyWriteInterval-time.Since(began))
 	}
+	return nil
 }
 
 // schedule takes part in a schedule of the shard until ctx ends or the node stops.

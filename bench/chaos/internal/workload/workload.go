@@ -12,6 +12,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/bench/chaos/internal/history"
@@ -37,6 +38,8 @@ type Client struct {
 	Term func(shard int) uint64
 	// Replaces is the UUID that the node had before its disk was wiped, if that has just happened.
 	Replaces string
+	// FailWork makes the callbacks of Steady return errors.
+	FailWork atomic.Bool
 
 	tasks []func(context.Context)
 }
