@@ -7,10 +7,11 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,25 +30,33 @@ func TestControllers(t *testing.T) {
 	}
 	prepareSandbox(t)
 	a := startControlPlane(t)
-	start := func(t *testing.T, kind string, subnet int) *service {
-		t.Parallel()
-		s := &service{k: startKubelet(t, a, path.Base(t.Name()), subnet), kind: kind}
-		s.deploy(t)
-		s.load = newLoad(t, s.k)
-		return s
+	// The lanes run side by side, and take about equally long. With t.Parallel, a long test could start last.
+	lanes := [][]struct {
+		name, kind string
+		test       func(*service, *testing.T)
+	}{
+		{{"statefulset", "statefulset", (*service).releaseWithVolumes}},
+		{{"deployment", "deployment", (*service).release}},
+		{{"volumes", "statefulset", (*service).resizeWithVolumes}, {"broken-stateful", "statefulset", (*service).haltAndUndo}},
+		{{"crashing", "deployment", (*service).rollOutCrashing}, {"scaling", "deployment", (*service).resize}},
+		{{"evicted", "deployment", (*service).rollOutEvicted}, {"broken-ephemeral", "deployment", (*service).haltAndUndo}},
+		{{"total-loss", "deployment", (*service).startOver}, {"recovery", "deployment", (*service).recoverShard}},
 	}
-	t.Run("statefulset", func(t *testing.T) {
-		s := start(t, "statefulset", 1)
-		s.operate(t)
-		s.step(t, "ScaleOntoOldVolumes", func(t *testing.T) { s.scaleUp(t, 5) })
-		s.step(t, "ScaleFromFiveToThree", func(t *testing.T) { s.scale(t, 3) })
-		t.Run("CrashingRollout", func(t *testing.T) { s.failRollout(t, crashingImage) })
-		t.Run("Restore", s.restore)
-	})
-	t.Run("deployment", func(t *testing.T) { start(t, "deployment", 2).operate(t) })
-	t.Run("crashing", func(t *testing.T) { start(t, "deployment", 3).failRollout(t, crashingImage) })
-	t.Run("evicted", func(t *testing.T) { start(t, "deployment", 4).failRollout(t, evictedImage) })
-	t.Run("recovery", func(t *testing.T) { start(t, "deployment", 5).recoverShard(t) })
+	var running sync.WaitGroup
+	var subnets atomic.Int32
+	for _, lane := range lanes {
+		running.Go(func() { // stops after the lane's last test
+			for _, c := range lane {
+				t.Run(c.name, func(t *testing.T) {
+					s := &service{k: startKubelet(t, a, c.name, int(subnets.Add(1))), kind: c.kind}
+					s.deploy(t)
+					s.load = newLoad(t, s.k)
+					c.test(s, t)
+				})
+			}
+		})
+	}
+	running.Wait()
 }
 
 // A service is the example in a Kubernetes namespace of its own.
@@ -57,14 +66,30 @@ type service struct {
 	load *load
 }
 
-// operate runs the steps that both workloads must pass.
-func (s *service) operate(t *testing.T) {
+// release runs the rollouts that both workloads must pass.
+func (s *service) release(t *testing.T) {
 	s.step(t, "Rollout", func(t *testing.T) { s.rollOut(t, "v2") })
 	s.step(t, "Rollback", s.rollBack)
 	s.step(t, "EvictionDuringRollout", s.evictDuringRollout)
+}
+
+func (s *service) releaseWithVolumes(t *testing.T) {
+	s.release(t)
+	t.Run("CrashingRollout", s.rollOutCrashing)
+	t.Run("Restore", s.restore)
+}
+
+// resize runs the changes of size that both workloads must pass.
+func (s *service) resize(t *testing.T) {
 	s.step(t, "ScaleToNine", func(t *testing.T) { s.scaleUp(t, 9) })
 	s.step(t, "ScaleToThree", func(t *testing.T) { s.scale(t, 3) })
 	s.step(t, "RolloutAfterScaling", func(t *testing.T) { s.rollOut(t, "v4") })
+}
+
+func (s *service) resizeWithVolumes(t *testing.T) {
+	s.resize(t)
+	s.step(t, "ScaleOntoOldVolumes", func(t *testing.T) { s.scaleUp(t, 5) })
+	s.step(t, "ScaleFromFiveToThree", func(t *testing.T) { s.scale(t, 3) })
 }
 
 // step runs an operation during which no request may fail.
@@ -119,12 +144,15 @@ func (s *service) scale(t *testing.T, pods int) {
 // scaleUp also waits until every pod owns a shard. Removing pods that hold nothing would prove nothing.
 func (s *service) scaleUp(t *testing.T, pods int) {
 	s.scale(t, pods)
+	s.awaitOwners(t)
+}
+
+// awaitOwners waits until every pod owns a shard.
+func (s *service) awaitOwners(t *testing.T) {
 	ownsShards := regexp.MustCompile(`(?m)^oarlock_shards_owned [1-9]`)
 	for _, p := range s.pods(t) {
 		await(t, p.Name+" owns a shard", func() error {
-			request, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+p.Status.PodIP+":8400/metrics", nil)
-			must(t, err)
-			metrics, err := send(http.DefaultClient, request)
+			metrics, err := getAdmin(t, p, "/metrics")
 			if err == nil && !ownsShards.Match(metrics) {
 				return errors.New("oarlock_shards_owned is 0")
 			}
@@ -159,6 +187,10 @@ func (s *service) evict(t *testing.T) {
 		return err
 	})
 }
+
+func (s *service) rollOutCrashing(t *testing.T) { s.failRollout(t, crashingImage) }
+
+func (s *service) rollOutEvicted(t *testing.T) { s.failRollout(t, evictedImage) }
 
 // failRollout rolls out an image whose pods live only briefly, and then rolls back. Requests to the
 // dying pods fail, but no write may be lost.
@@ -213,6 +245,13 @@ func (s *service) pods(t *testing.T) []corev1.Pod {
 	pods, err := s.k.listPods(t.Context())
 	must(t, err)
 	return slices.DeleteFunc(pods, func(p corev1.Pod) bool { return p.Status.Phase == corev1.PodFailed })
+}
+
+// getAdmin reads a route of the pod's admin port that needs no token.
+func getAdmin(t *testing.T, p corev1.Pod, path string) ([]byte, error) {
+	request, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+p.Status.PodIP+":8400"+path, nil)
+	must(t, err)
+	return send(http.DefaultClient, request)
 }
 
 func isReady(p corev1.Pod) bool {

@@ -35,7 +35,7 @@ func runInSandbox(t *testing.T) {
 	must(t, os.Symlink(logs, filepath.Join(dir, "logs")))
 	t.Logf("The logs are in %s.", logs)
 
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.parallel=4",
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v",
 		"-test.run="+flag.Lookup("test.run").Value.String(), "-test.skip=^TestPods$")
 	cmd.Env = []string{sandboxVariable + "=" + dir, "HOME=" + dir, "PATH=" + os.Getenv("PATH")}
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
