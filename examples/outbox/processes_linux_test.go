@@ -26,6 +26,10 @@ const childVariable = "OUTBOX_TEST_CHILD"
 
 // The test binary is also the service, which saves a build.
 func TestMain(m *testing.M) {
+	if os.Getenv(childVariable) == meterChild {
+		runMeter()
+		return
+	}
 	if os.Getenv(childVariable) != "" {
 		main()
 		return
