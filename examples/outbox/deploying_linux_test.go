@@ -25,6 +25,7 @@ func TestDeploying(t *testing.T) {
 			t.Run(placement, func(t *testing.T) {
 				f := newFleet(t, placement)
 				f.awaitTasksOn(f.instances...)
+				f.wantReadyFor(12 * time.Second) // Until some runs have lasted, a restart passes like a cold start.
 				f.underLoad("a good release", 0, f.releaseGood)
 				f.underLoad("a broken release", 3, f.releaseBroken)
 				f.underLoad("the rollback", 0, f.rollBack)
