@@ -9,3 +9,14 @@ s#node/internal/(datadir|disk|backup|jsonfields|writeback)"#node/internal/storag
 s#node/internal/(hold|callctx|syncx|printable|cronexpr|timing|codec|keyspace)"#node/internal/base/\1"#
 s#node/internal/(testproc)"#node/internal/compat/\1"#
 s#node/pool/internal/assign"#node/internal/cluster/assign"#
+
+# This test timed its holder's return from a shutdown of varying length, and sometimes failed on its own
+# release. It gets today's timing, and keeps its checks.
+/^func TestOutage_RestartedVoters\(/,/^}/ {
+	s|^\t+owner := c\.AwaitOwner\(1\)$|&; defer time.AfterFunc(3300*ms, c.Heal).Stop()|
+	/^\t+afterwards\(c, owner\)$/ {
+		N
+		N
+		s|\n\t+time\.Sleep\(2 \* sec\)\n\t+c\.Heal\(\)||
+	}
+}
