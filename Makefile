@@ -8,7 +8,7 @@ BENCH    ?= .
 PKGS     ?= ./...
 COUNT    ?= 6
 RUNS     ?= 50
-LASTING  ?= dead slow-links lossy-links pauses crash-loop low-disk slow-disk all-slow-disks all-busy
+LASTING  ?= dead slow-links lossy-links pauses crash-loop low-disk slow-disk all-slow-disks all-busy failing-work
 BENCHSTAT = v0.0.0-20260908200009-22c9c6c9d4da
 
 .PHONY: test race lint generate bench bench-compare bench-results chaos-short chaos-lasting mutants nightly repeat fuzz ci
@@ -51,7 +51,7 @@ bench-results: ## hours: all of bench and of bench/peers, written to bench/resul
 chaos-short: ## the fault lab for 30 s
 	$(GO) run ./bench/chaos -time 30s
 
-chaos-lasting: $(LASTING:%=chaos-lasting-%) ## each lasting fault, 4 minutes each; -j runs several
+chaos-lasting: $(LASTING:%=chaos-lasting-%) ## each lasting fault, 4 to 6 minutes each; -j runs several
 
 chaos-lasting-%:
 	$(GO) run ./bench/chaos -lasting $* -nodes 3 -shards 16 -load 0.2 -snapshot-entries 0 -time 100s

@@ -240,7 +240,7 @@ func featureMutants() []mutant {
 		to:   "case found && false || ",
 	}, {
 		name: "message-lost-at-takeover", pkg: "node/entity", run: "bank-restore", check: bankSums,
-		from: "o.add(&queuedMessage{Message: m})",
+		from: "page = append(page, &queuedMessage{Message: m})",
 		to:   "continue",
 	}, {
 		name: "message-ignores-backup", pkg: "node/entity", run: "bank-restore", check: bankSums,
