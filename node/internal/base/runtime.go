@@ -98,8 +98,8 @@ func (rt *Runtime) FlushLog() {
 	rt.lines.Wait()
 }
 
-// AwaitLog waits until the queue of Log is empty, for a second at most.
-func (rt *Runtime) AwaitLog() { rt.lines.Wait() }
+// AwaitLog waits until most of the queue of Log is free, for a second at most.
+func (rt *Runtime) AwaitLog() { rt.lines.AwaitRoom() }
 
 // LogRepeats logs the summaries of rate-limited lines until Ctx ends.
 func (rt *Runtime) LogRepeats() {

@@ -72,8 +72,19 @@ func (q *Lines) idle() bool {
 
 // Wait returns when all lines are written, or after a second. A logger that unblocks later still
 // gets the remaining lines.
-func (q *Lines) Wait() {
-	for end := time.Now().Add(flushTimeout); !q.idle() && time.Now().Before(end); {
+func (q *Lines) Wait() { poll(q.idle) }
+
+// AwaitRoom returns when most of the queue is free, or after a second.
+func (q *Lines) AwaitRoom() { poll(q.hasRoom) }
+
+func (q *Lines) hasRoom() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.waiting) < maxLines/8
+}
+
+func poll(done func() bool) {
+	for end := time.Now().Add(flushTimeout); !done() && time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
 	}
 }

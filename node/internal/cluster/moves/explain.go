@@ -42,13 +42,14 @@ func (r *Recorder) explainBatch(ctx context.Context, former Former, holds []*hol
 	count := len(holds)
 	holds = r.followReferrals(&found, holds)
 	for burst := range slices.Chunk(r.settle(found, holds), logBurst) {
-		if ctx.Err() != nil {
+		if ctx.Err() != nil || r.logging.Lock(ctx) != nil {
 			return
 		}
 		r.rt.AwaitLog()
 		for _, e := range burst {
 			r.log(e)
 		}
+		r.logging.Unlock()
 	}
 	r.mu.Lock()
 	r.unexplained -= count

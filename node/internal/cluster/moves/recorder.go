@@ -29,6 +29,7 @@ type Recorder struct {
 	restarts *queue
 	flushing syncx.Signal
 	progress syncx.Notifier // fires when changes have been explained
+	logging  syncx.Mutex    // admits one burst at a time, because many together would fill the log's queue
 
 	mu          sync.Mutex // guards the fields below, and the holds
 	formers     map[Subject]Former
@@ -59,11 +60,13 @@ type hold struct {
 
 // NewRecorder returns a node's recorder. The caller must pass the questions of Topic to Answer.
 func NewRecorder(rt *base.Runtime, name string, peers *peer.Client, dir *datadir.Dir, system SystemShard) *Recorder {
-	return &Recorder{
+	r := &Recorder{
 		rt: rt, name: name, peers: peers, dir: dir, store: store{system},
 		changes: newQueue(changeJournal()), restarts: newQueue(restartJournal()),
 		formers: map[Subject]Former{}, holds: map[Subject]*hold{}, gathering: map[Former][]*hold{},
 	}
+	r.logging.Init()
+	return r
 }
 
 // Assigned notes who had a subject before the next call of Began, unless this node holds the subject.
