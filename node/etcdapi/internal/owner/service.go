@@ -80,18 +80,23 @@ func (s *Service) Close() {
 	}
 }
 
-// own keeps a coordinator running, so that leases expire even if no request arrives.
-func (s *Service) own(ctx context.Context, o node.Ownership) error {
-	if o.Shard().ID() != s.keyspace.Shard.ID() {
-		return nil
+// own returns at once, because the node's probes would wait until a running callback has lasted.
+func (s *Service) own(_ context.Context, o node.Ownership) error {
+	if o.Shard().ID() == s.keyspace.Shard.ID() {
+		s.running.Go(func() { s.keepCoordinator(o) }) // Stops when the ownership or the service ends.
 	}
+	return nil
+}
+
+// keepCoordinator keeps a coordinator running, so that leases expire even if no request arrives.
+func (s *Service) keepCoordinator(o node.Ownership) {
+	ctx := o.Context(s.ctx)
 	for ctx.Err() == nil {
 		if c, err := s.coordinator(ctx, o); err == nil {
 			_ = await(ctx, c.ctx.Done()) // The loop checks ctx.
 		}
 		sleep(ctx, expiryInterval)
 	}
-	return nil
 }
 
 // coordinator returns the coordinator of an ownership once it is ready.
