@@ -19,13 +19,16 @@ const healthPatience = 30 * time.Second
 type Summary struct {
 	Set     Name
 	Working int  // keys whose run has lasted or returned nil
-	Awaited bool // the latest probe has failed because of this set
+	Awaited bool // the latest probe has failed because of this set, which has not worked since
 }
 
 // Summaries describes the sets that this node runs. It visits every key.
 func (m *Monitor) Summaries() (all []Summary) {
 	for _, s := range m.allSets() {
-		all = append(all, Summary{Set: s.name, Working: s.keys(time.Now(), 0).count(key.works), Awaited: m.gate.awaited.Load() == s})
+		working := s.keys(time.Now(), 0).count(key.works)
+		// Outside Kubernetes, the probe that failed may have been the last.
+		passes := working > 0 || s.proven.Load() || s.judge.Load().blameless
+		all = append(all, Summary{Set: s.name, Working: working, Awaited: m.gate.awaited.Load() == s && !passes})
 	}
 	return all
 }
