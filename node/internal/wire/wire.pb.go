@@ -2036,8 +2036,8 @@ func (x *Leader) GetValue() []byte {
 // Listen asks what happened to the grants of a node's sessions since the cursor, once something did, or after a while.
 type Listen struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`            // whose sessions
-	Ownership     uint64                 `protobuf:"varint,2,opt,name=ownership,proto3" json:"ownership,omitempty"` // token of the ownership that the cursor belongs to; 0: none
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`    // whose sessions
+	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"` // token of the ownership that the cursor belongs to; 0: none
 	Cursor        uint64                 `protobuf:"varint,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	Only          []*Await               `protobuf:"bytes,4,rep,name=only,proto3" json:"only,omitempty"`      // if set, a resync may leave out the grants of other operations; 0.1.0 does not
 	Newest        uint64                 `protobuf:"varint,5,opt,name=newest,proto3" json:"newest,omitempty"` // the highest token of the grants that the caller asks about
@@ -2082,9 +2082,9 @@ func (x *Listen) GetNode() string {
 	return ""
 }
 
-func (x *Listen) GetOwnership() uint64 {
+func (x *Listen) GetEpoch() uint64 {
 	if x != nil {
-		return x.Ownership
+		return x.Epoch
 	}
 	return 0
 }
@@ -2164,7 +2164,7 @@ func (x *Notice) GetEnded() bool {
 
 type Notices struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ownership     uint64                 `protobuf:"varint,1,opt,name=ownership,proto3" json:"ownership,omitempty"`
+	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Cursor        uint64                 `protobuf:"varint,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	Notices       []*Notice              `protobuf:"bytes,3,rep,name=notices,proto3" json:"notices,omitempty"`
 	Resync        bool                   `protobuf:"varint,4,opt,name=resync,proto3" json:"resync,omitempty"`        // the cursor is unknown or too old: held has all there is
@@ -2204,9 +2204,9 @@ func (*Notices) Descriptor() ([]byte, []int) {
 	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{24}
 }
 
-func (x *Notices) GetOwnership() uint64 {
+func (x *Notices) GetEpoch() uint64 {
 	if x != nil {
-		return x.Ownership
+		return x.Epoch
 	}
 	return 0
 }
@@ -4337,18 +4337,18 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x06Leader\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
-	"\x05value\x18\x03 \x01(\fR\x05value\"\x96\x01\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\"\x8e\x01\n" +
 	"\x06Listen\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1c\n" +
-	"\townership\x18\x02 \x01(\x04R\townership\x12\x16\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06cursor\x18\x03 \x01(\x04R\x06cursor\x12*\n" +
 	"\x04only\x18\x04 \x03(\v2\x16.oarlock.wire.v1.AwaitR\x04only\x12\x16\n" +
 	"\x06newest\x18\x05 \x01(\x04R\x06newest\"4\n" +
 	"\x06Notice\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x14\n" +
-	"\x05ended\x18\x02 \x01(\bR\x05ended\"\xb6\x01\n" +
-	"\aNotices\x12\x1c\n" +
-	"\townership\x18\x01 \x01(\x04R\townership\x12\x16\n" +
+	"\x05ended\x18\x02 \x01(\bR\x05ended\"\xae\x01\n" +
+	"\aNotices\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\x04R\x06cursor\x121\n" +
 	"\anotices\x18\x03 \x03(\v2\x17.oarlock.wire.v1.NoticeR\anotices\x12\x16\n" +
 	"\x06resync\x18\x04 \x01(\bR\x06resync\x12\x12\n" +

@@ -1938,8 +1938,8 @@ func (m *Listen) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x18
 	}
-	if m.Ownership != 0 {
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Ownership))
+	if m.Epoch != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Epoch))
 		i--
 		dAtA[i] = 0x10
 	}
@@ -2098,8 +2098,8 @@ func (m *Notices) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x10
 	}
-	if m.Ownership != 0 {
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Ownership))
+	if m.Epoch != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Epoch))
 		i--
 		dAtA[i] = 0x8
 	}
@@ -4840,8 +4840,8 @@ func (m *Listen) SizeVT() (n int) {
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
-	if m.Ownership != 0 {
-		n += 1 + protohelpers.SizeOfVarint(uint64(m.Ownership))
+	if m.Epoch != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Epoch))
 	}
 	if m.Cursor != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Cursor))
@@ -4881,8 +4881,8 @@ func (m *Notices) SizeVT() (n int) {
 	}
 	var l int
 	_ = l
-	if m.Ownership != 0 {
-		n += 1 + protohelpers.SizeOfVarint(uint64(m.Ownership))
+	if m.Epoch != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Epoch))
 	}
 	if m.Cursor != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Cursor))
@@ -9868,9 +9868,9 @@ func (m *Listen) UnmarshalVT(dAtA []byte) error {
 			iNdEx = postIndex
 		case 2:
 			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Ownership", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Epoch", wireType)
 			}
-			m.Ownership = 0
+			m.Epoch = 0
 			for shift := uint(0); ; shift += 7 {
 				if shift >= 64 {
 					return protohelpers.ErrIntOverflow
@@ -9880,7 +9880,7 @@ func (m *Listen) UnmarshalVT(dAtA []byte) error {
 				}
 				b := dAtA[iNdEx]
 				iNdEx++
-				m.Ownership |= uint64(b&0x7F) << shift
+				m.Epoch |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
@@ -10100,9 +10100,9 @@ func (m *Notices) UnmarshalVT(dAtA []byte) error {
 		switch fieldNum {
 		case 1:
 			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Ownership", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Epoch", wireType)
 			}
-			m.Ownership = 0
+			m.Epoch = 0
 			for shift := uint(0); ; shift += 7 {
 				if shift >= 64 {
 					return protohelpers.ErrIntOverflow
@@ -10112,7 +10112,7 @@ func (m *Notices) UnmarshalVT(dAtA []byte) error {
 				}
 				b := dAtA[iNdEx]
 				iNdEx++
-				m.Ownership |= uint64(b&0x7F) << shift
+				m.Epoch |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

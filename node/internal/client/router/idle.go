@@ -46,7 +46,7 @@ func (r *Router) ParkListen(ctx context.Context, q *wire.Listen, wanted func() b
 		return
 	}
 	// The copy may still be encoded after the call has returned.
-	q = &wire.Listen{Node: q.GetNode(), Ownership: q.GetOwnership(), Cursor: q.GetCursor()}
+	q = &wire.Listen{Node: q.GetNode(), Epoch: q.GetEpoch(), Cursor: q.GetCursor()}
 	poll := &wire.IdlePoll{Shard: uint32(r.Local.ID), Kind: &wire.IdlePoll_Notices{Notices: q}}
 	r.idle.park(ctx, node, poll, func() bool { return r.Likely() == node && wanted() })
 }

@@ -194,7 +194,7 @@ func (w *noticeListener) run() {
 		case unsure:
 			w.handleReply(before, &wire.Notices{Resync: true, Held: reply.GetHeld(), Revoke: reply.GetRevoke()}, false)
 		default:
-			q.Ownership, q.Cursor = reply.GetOwnership(), reply.GetCursor()
+			q.Epoch, q.Cursor = reply.GetEpoch(), reply.GetCursor()
 			w.handleReply(before, reply, reply.GetResync())
 		}
 	}

@@ -67,14 +67,14 @@ func (tab *Table) Listen(ctx context.Context, q *wire.Listen) *wire.Notices {
 	if fsm.Token(q.GetNewest()) > tab.machine().LastToken() {
 		return nil
 	}
-	reply := &wire.Notices{Ownership: uint64(tab.token)}
+	reply := &wire.Notices{Epoch: uint64(tab.token)}
 	t := time.NewTimer(base.LongPoll)
 	defer t.Stop()
 	for {
 		changed := tab.notices.changed.Next()
 		found, next, ok := tab.notices.since(q.GetCursor(), q.GetNode())
 		reply.Notices, reply.Cursor = found, next
-		if !ok || q.GetOwnership() != uint64(tab.token) {
+		if !ok || q.GetEpoch() != uint64(tab.token) {
 			tab.resync(q, reply)
 		}
 		if len(found) > 0 || reply.GetResync() {
@@ -95,7 +95,7 @@ func (tab *Table) Listen(ctx context.Context, q *wire.Listen) *wire.Notices {
 // AwaitNotice serves a parked Listen. It returns when Listen has something to report, or when the
 // ownership or ctx ends. It also returns long before the notices of other nodes make the cursor too old.
 func (tab *Table) AwaitNotice(ctx context.Context, q *wire.Listen) {
-	for q.GetOwnership() == uint64(tab.token) {
+	for q.GetEpoch() == uint64(tab.token) {
 		changed := tab.notices.changed.Next()
 		if found, next, ok := tab.notices.since(q.GetCursor(), q.GetNode()); !ok || len(found) > 0 || next-q.GetCursor() > maxNotices/16 {
 			return
