@@ -44,7 +44,7 @@ type State struct {
 	New bool `json:"new,omitempty"`
 	// ClusterName is Config.ClusterName at the last start.
 	ClusterName string `json:"cluster_name,omitempty"`
-	// Exit says how the latest process ends.
+	// Exit says how the latest process ends. It is stored from format 2 on.
 	Exit Exit `json:"exit,omitzero"`
 	// Recovery is what the node has stored for the recovery of stopped shards, from format 6 on.
 	Recovery Recovery `json:"recovery,omitzero"`
@@ -108,7 +108,11 @@ func (d *Dir) save() error {
 		}
 		d.state.RawPlan = p
 	}
-	b, err := jsonfields.MarshalIndent(d.state.withClockGuard(), d.unknown)
+	stored := d.state.withClockGuard()
+	if d.state.Newest <= base.MinFormat { // Release 0.1.0 may still open the file, and drops unknown fields.
+		stored.Exit = Exit{}
+	}
+	b, err := jsonfields.MarshalIndent(stored, d.unknown)
 	if err != nil {
 		return fmt.Errorf("encode identity: %w", err)
 	}
