@@ -50,7 +50,7 @@ func reachMutants() []mutant {
 	}, {
 		name: "follower-shortens-outage", pkg: expiry,
 		testPkg: expiry, run: "TestOutages_StartedAsFollower", check: "ShortOutage",
-		from: "if now-o.led <= 2*failover {",
+		from: "if now-o.led <= 3*failover {",
 		to:   "now = min(o.led+2*failover, now)\nif true {",
 	}, {
 		name: "brief-owner-erases-outage", pkg: expiry,

@@ -38,7 +38,7 @@ func TestOutage_OwnerLeavesBeforeRecall(t *testing.T) {
 				for i := range 3 {
 					c.Restart(i)
 				}
-				time.Sleep(2800 * ms)
+				time.Sleep(3100 * ms)
 				for i := range 3 {
 					c.HealLink(i, (i+1)%3)
 				}

@@ -38,12 +38,12 @@ type Outages struct {
 func NewOutages(now time.Duration) *Outages { return &Outages{led: now} }
 
 // StartedAsFollower must precede the first call of SawLeader if that leader is another replica. A wait
-// that an ordinary failover explains is then no outage. A longer wait counts in full, as it does for the
-// leader, because this replica may take over before the leader has recorded any extension.
+// that a failover with a repeated election explains is then no outage. A longer wait counts in full, as it
+// does for the leader, because this replica may take over before the leader has recorded any extension.
 func (o *Outages) StartedAsFollower(now, failover time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if now-o.led <= 2*failover {
+	if now-o.led <= 3*failover {
 		o.led = now
 	}
 }
