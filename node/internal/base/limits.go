@@ -10,3 +10,6 @@ const (
 	MaxKeep               = 3650 * 24 * time.Hour // retention of a completed job
 	DefaultRequestTimeout = 10 * time.Second
 )
+
+// MaxHistoryAge is the age at which the changes of a shard are compacted away.
+const MaxHistoryAge = 7 * 24 * time.Hour

@@ -9,7 +9,6 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
-	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
 // Topic is the topic of Node.Ask under which a node describes its holds.
@@ -128,17 +127,12 @@ func (r *Recorder) ask(ctx context.Context, node string, q question) (answer, er
 	if node == r.rt.ID.Node {
 		return r.answer(ctx, q), nil
 	}
-	body, _ := json.Marshal(q) // Strings, bytes and integers always encode.
-	request, reply := &wire.AskRequest{Header: r.peers.Header(), To: node, Topic: []byte(Topic), Body: body}, &wire.AskReply{}
-	switch err := r.peers.CallBriefly(ctx, node, wire.MethodAsk, request, reply); {
-	case peer.UnknownMethod(err), err == nil && !reply.GetFound():
-		return answer{}, errors.ErrUnsupported
-	case err != nil:
+	a, err := peer.AskJSON[answer](ctx, r.peers, node, Topic, q)
+	if err != nil {
 		return answer{}, err
 	}
-	var a answer
-	if json.Unmarshal(reply.GetBody(), &a) != nil || len(a.Ends) != len(q.Ends) || len(a.Entries) != len(q.Entries) {
-		return answer{}, fmt.Errorf("the answer about moves is %.100q", reply.GetBody())
+	if len(a.Ends) != len(q.Ends) || len(a.Entries) != len(q.Entries) {
+		return answer{}, errors.New("the answer about moves does not match the question")
 	}
 	return a, nil
 }

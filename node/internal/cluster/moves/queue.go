@@ -76,10 +76,16 @@ func (q *queue) remove(stored map[slot]Entry) {
 	q.entries = maps.Collect(maps.All(q.entries))
 }
 
+func (q *queue) empty() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.entries) == 0
+}
+
 func (q *queue) awaitEmpty(ctx context.Context) {
 	for {
 		stored := q.stored.Next()
-		if len(q.snapshot()) == 0 || syncx.Await(ctx, stored) != nil {
+		if q.empty() || syncx.Await(ctx, stored) != nil {
 			return
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 const (
@@ -20,8 +21,8 @@ const (
 	// counterPrefix, followed by a journal's name, is the key of the bytes that were ever added to it.
 	counterPrefix = "~moves~"
 
-	// retention is for how long entries are kept.
-	retention = 7 * 24 * time.Hour
+	// retention is for how long entries are kept. A shard measures no greater age.
+	retention = base.MaxHistoryAge
 	// minCharge is the least that a segment counts toward the limit, which thus bounds their number too.
 	minCharge = 1 << 10
 	// trimStep is by how many bytes a journal grows until a writer trims it.

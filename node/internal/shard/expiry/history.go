@@ -13,8 +13,7 @@ import (
 )
 
 const (
-	trimTick      = 10 * time.Second
-	maxHistoryAge = 7 * 24 * time.Hour // older changes are compacted away
+	trimTick = 10 * time.Second
 	// The history may exceed its limits by a tenth, so that it is not compacted constantly.
 	trimSlackDivisor       = 10
 	lowSpaceHistoryDivisor = 10 // A tenth of the history is kept while a disk is nearly full.
@@ -84,7 +83,7 @@ func (k *historyKeeper) trim(ctx context.Context) {
 	}
 	oldest, last := m.Oldest(), m.Revision()
 	k.nonEmpty.Store(oldest <= last)
-	old := m.Timeline().OlderThan(maxHistoryAge)
+	old := m.Timeline().OlderThan(base.MaxHistoryAge)
 	if !k.marker.active.Load() {
 		old = k.samples.sample(k.rt.Clock.Now(), last)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 // An owner reports the revisions that it saw more than 7 days ago. Revisions from before the
@@ -31,7 +32,7 @@ func TestRevisionSamples_Sample(t *testing.T) {
 	for now := time.Duration(0); now < 60*day; now += trimTick {
 		p.sample(now, 1)
 	}
-	if most := int(maxHistoryAge/revisionSampleInterval) + 2; len(p) > most {
+	if most := int(base.MaxHistoryAge/revisionSampleInterval) + 2; len(p) > most {
 		t.Errorf("an owner remembers %d marks, want %d at most", len(p), most)
 	}
 }

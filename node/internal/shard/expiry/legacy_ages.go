@@ -166,11 +166,11 @@ func (p *revisionSamples) sample(now time.Duration, last fsm.Revision) (old fsm.
 	if n := len(marks); n == 0 || now-marks[n-1].at >= revisionSampleInterval {
 		marks = append(marks, revisionSample{now, last})
 	}
-	for len(marks) > 1 && now-marks[1].at > maxHistoryAge {
+	for len(marks) > 1 && now-marks[1].at > base.MaxHistoryAge {
 		marks = marks[1:]
 	}
 	*p = marks
-	if now-marks[0].at > maxHistoryAge {
+	if now-marks[0].at > base.MaxHistoryAge {
 		return marks[0].last
 	}
 	return 0

@@ -83,17 +83,17 @@ func TestHistory_AgesAcrossOwners(t *testing.T) {
 		o.apply(&fsmpb.Entry{Version: 1, Body: &fsmpb.Entry_Claim{Claim: &fsmpb.Claim{Node: "a", Incarnation: 1, Term: 1, Lease: 1e9}}})
 		o.do(&fsmpb.Op{Kind: &fsmpb.Op_Raise{Raise: &fsmpb.Raise{Version: base.TimeMarksFormat}}})
 		o.do(&fsmpb.Op{Kind: &fsmpb.Op_Put{Put: &fsmpb.Put{Key: []byte("k")}}})
-		const skipped = maxHistoryAge - 12*time.Hour
+		const skipped = base.MaxHistoryAge - 12*time.Hour
 		written := time.Now().Add(-skipped)
 		o.own(25 * time.Minute)
 		mark := m.NextMark() // This mark stands for the owners of the first days.
 		mark.Time = int64(m.Timeline().End() + skipped)
 		o.do(&fsmpb.Op{Kind: &fsmpb.Op_MarkTime{MarkTime: mark}})
-		for m.Oldest() == 1 && time.Since(written) < maxHistoryAge+2*time.Hour {
+		for m.Oldest() == 1 && time.Since(written) < base.MaxHistoryAge+2*time.Hour {
 			o.own(25 * time.Minute)
 		}
-		if kept := time.Since(written); kept < maxHistoryAge || kept > maxHistoryAge+time.Hour {
-			t.Errorf("the change was kept for %v, want %v", kept, maxHistoryAge)
+		if kept := time.Since(written); kept < base.MaxHistoryAge || kept > base.MaxHistoryAge+time.Hour {
+			t.Errorf("the change was kept for %v, want %v", kept, base.MaxHistoryAge)
 		}
 		applied := m.Applied()
 		o.own(time.Hour)

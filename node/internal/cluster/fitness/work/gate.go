@@ -97,16 +97,17 @@ func (s *Set) holdsGate(ctx context.Context) bool {
 	if s.proven.Load() {
 		return false
 	}
-	arriving := s.unitsArriving() // This comes first, so that keys that arrive meanwhile are not missed.
+	// This comes first, so that keys that arrive meanwhile are not missed. Only a node without keys has to plan.
+	expected := s.hasKeys() || s.unitsArriving()
 	local, j := s.keys(time.Now(), 0), s.judge.Load()
 	hadWork := j.phase != normal || slices.ContainsFunc(local, key.started)
-	if j.blameless || slices.ContainsFunc(local, key.works) {
+	if s.cleared(local) {
 		return false
 	}
 	if j.unfit { // A later outage of the peers must not resume the rollout. The fix is another process.
 		return true
 	}
-	if due := arriving || len(local) > 0; !hadWork && (!due || s.overdue()) {
+	if due := expected || len(local) > 0; !hadWork && (!due || s.overdue()) {
 		return false
 	}
 	peers := s.survey(ctx, question{})
@@ -115,6 +116,11 @@ func (s *Set) holdsGate(ctx context.Context) bool {
 	}
 	s.proven.Store(true)
 	return false
+}
+
+// cleared reports whether this node's own evidence lets the set pass the gate.
+func (s *Set) cleared(local keys) bool {
+	return s.proven.Load() || s.judge.Load().blameless || slices.ContainsFunc(local, key.works)
 }
 
 // unitsArriving reports whether the node is due units that may have keys.

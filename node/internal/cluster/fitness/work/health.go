@@ -25,10 +25,10 @@ type Summary struct {
 // Summaries describes the sets that this node runs. It visits every key.
 func (m *Monitor) Summaries() (all []Summary) {
 	for _, s := range m.allSets() {
-		working := s.keys(time.Now(), 0).count(key.works)
+		local := s.keys(time.Now(), 0)
 		// Outside Kubernetes, the probe that failed may have been the last.
-		passes := working > 0 || s.proven.Load() || s.judge.Load().blameless
-		all = append(all, Summary{Set: s.name, Working: working, Awaited: m.gate.awaited.Load() == s && !passes})
+		awaited := m.gate.awaited.Load() == s && !s.cleared(local)
+		all = append(all, Summary{Set: s.name, Working: local.count(key.works), Awaited: awaited})
 	}
 	return all
 }

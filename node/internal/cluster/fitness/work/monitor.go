@@ -112,8 +112,8 @@ func (m *Monitor) Join(name Name, g Group, loaded func() int) (_ *Set, leave fun
 func (m *Monitor) startSet(name Name, g Group, loaded func() int) *Set {
 	ctx, stop := context.WithCancel(m.rt.Ctx)
 	s := &Set{
-		monitor: m, name: name, group: g, loaded: loaded, stop: stop,
-		failed: make(chan struct{}, 1), callbacks: map[uint64][]*callback{},
+		monitor: m, name: name, group: g, loaded: loaded, stop: stop, created: time.Now(),
+		failed: make(chan struct{}, 1), callbacks: map[uint64]*callback{},
 	}
 	s.judge.Store(&judge{})
 	if !m.rt.Config.IgnoreFailingWork {

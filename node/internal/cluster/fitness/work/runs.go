@@ -2,38 +2,44 @@ package work
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
-// A callback is the record of one callback for a key. The mutex of its set guards it.
+// A callback is the record of one callback for a key. The mutex of its set guards it. Every task has a
+// record, so the record is small: its times count from the creation of the set.
 type callback struct {
-	key     // its state is never lasting, which depends on the time
-	running bool
+	set      *Set
+	next     *callback // the key's next older callback, or nil
+	id, unit uint64
+	state    state // never lasting, which depends on the time
+	running  bool
+	began    time.Duration
+	streak   *streak
 	// doubtedUntil keeps the key from counting as working merely because another of its callbacks, which
 	// was failing, is the first to leave the node.
-	doubtedUntil time.Time
+	doubtedUntil time.Duration
 }
 
 // at describes the callback, if runs must last for at least proof.
 func (c *callback) at(now time.Time, proof time.Duration) key {
-	k := c.key
-	if c.running && now.Sub(c.began) >= max(proof, c.streak.proof()) {
+	k := key{id: c.id, unit: c.unit, state: c.state, began: c.set.created.Add(c.began), streak: c.streak}
+	if c.running && now.Sub(k.began) >= max(proof, c.streak.proof()) {
 		k.state = lasting
 	}
-	if k.works() && now.Before(c.doubtedUntil) {
+	if k.works() && now.Sub(c.set.created) < c.doubtedUntil {
 		k.state = young
 	}
 	return k
 }
 
-// worst describes a key by its callbacks.
-func worst(callbacks []*callback, now time.Time, proof time.Duration) (found key) {
-	for _, c := range callbacks {
-		if k := c.at(now, proof); k.state >= found.state {
+// worst describes a key by the list of its callbacks.
+func worst(first *callback, now time.Time, proof time.Duration) key {
+	found := first.at(now, proof)
+	for c := first.next; c != nil; c = c.next {
+		if k := c.at(now, proof); k.state > found.state {
 			found = k
 		}
 	}
@@ -44,8 +50,7 @@ func worst(callbacks []*callback, now time.Time, proof time.Duration) (found key
 // goroutine may use it at a time.
 type Runs struct {
 	failures base.Runs
-	set      *Set // nil if the runs do not count
-	callback *callback
+	callback *callback // nil if the runs do not count
 }
 
 // Track begins to follow a callback for the key with an ID, which is the same on all nodes. A nil set only
@@ -54,19 +59,19 @@ func (s *Set) Track(failures base.Runs, id, unit uint64) Runs {
 	if s == nil {
 		return Runs{failures: failures}
 	}
-	c := &callback{key: key{id: id, unit: unit, state: unstarted}}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.callbacks[id] = append(s.callbacks[id], c)
-	return Runs{failures: failures, set: s, callback: c}
+	c := &callback{set: s, next: s.callbacks[id], id: id, unit: unit, state: unstarted}
+	s.callbacks[id] = c
+	return Runs{failures: failures, callback: c}
 }
 
 // Begin notes that a run begins.
 func (r *Runs) Begin() {
 	r.failures.Begin()
 	r.update(func(c *callback, now time.Time) {
-		c.began, c.running = now, true
-		if !c.fails() {
+		c.began, c.running = now.Sub(c.set.created), true
+		if c.state != failing {
 			c.state = young
 		}
 	})
@@ -75,15 +80,16 @@ func (r *Runs) Begin() {
 // Failed notes that the run has failed, and returns how long to wait before the next run.
 func (r *Runs) Failed(err error) (pause time.Duration) {
 	r.update(func(c *callback, now time.Time) {
-		r.set.noteProofLocked(c.id, now)
-		next := &streak{since: c.began, lastBegan: c.began, lastEnded: now}
-		if c.at(now, 0).works() {
+		c.set.noteProofLocked(c.id, now)
+		before := c.at(now, 0)
+		next := &streak{since: before.began, lastBegan: before.began, lastEnded: now}
+		if before.works() {
 			next.since = now
-		} else if c.fails() {
+		} else if c.state == failing {
 			next.since = c.streak.since
 		}
 		c.state, c.running, c.streak = failing, false, next
-		syncx.Wake(r.set.failed)
+		syncx.Wake(c.set.failed)
 	})
 	return r.failures.Failed(err)
 }
@@ -98,7 +104,7 @@ func (r *Runs) Finished() {
 func (r *Runs) Interrupted() {
 	r.failures.Close()
 	r.update(func(c *callback, now time.Time) {
-		r.set.noteProofLocked(c.id, now)
+		c.set.noteProofLocked(c.id, now)
 		c.state, c.running = unstarted, false
 	})
 }
@@ -106,19 +112,17 @@ func (r *Runs) Interrupted() {
 // Stopping notes that the callback has been told to stop for good. Its result no longer counts for the set.
 func (r *Runs) Stopping() {
 	r.update(func(c *callback, now time.Time) {
-		s := r.set
+		s := c.set
 		s.noteProofLocked(c.id, now)
-		s.callbacks[c.id] = slices.DeleteFunc(s.callbacks[c.id], func(other *callback) bool { return other == c })
-		for _, other := range s.callbacks[c.id] {
-			if !c.at(now, 0).works() {
-				other.doubtedUntil = now.Add(minProof)
-			}
+		s.removeLocked(c)
+		if c.at(now, 0).works() {
+			return
 		}
-		if len(s.callbacks[c.id]) == 0 {
-			delete(s.callbacks, c.id)
+		for other := s.callbacks[c.id]; other != nil; other = other.next {
+			other.doubtedUntil = now.Sub(s.created) + minProof
 		}
 	})
-	r.set = nil
+	r.callback = nil
 }
 
 // Close forgets the callback.
@@ -129,7 +133,7 @@ func (r *Runs) Close() {
 
 // CloseAfter is like Close, but a finished run counts until held ends.
 func (r *Runs) CloseAfter(held context.Context) {
-	if r.set == nil || r.callback.state != finished {
+	if r.callback == nil || r.callback.state != finished {
 		r.Close()
 		return
 	}
@@ -137,10 +141,10 @@ func (r *Runs) CloseAfter(held context.Context) {
 }
 
 func (r *Runs) update(change func(c *callback, now time.Time)) {
-	if r.set == nil {
+	if r.callback == nil {
 		return
 	}
-	r.set.mu.Lock()
-	defer r.set.mu.Unlock()
+	r.callback.set.mu.Lock()
+	defer r.callback.set.mu.Unlock()
 	change(r.callback, time.Now())
 }

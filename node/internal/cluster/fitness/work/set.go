@@ -45,6 +45,7 @@ type Set struct {
 	monitor *Monitor
 	name    Name
 	group   Group
+	created time.Time
 	loaded  func() int // see Monitor.Join
 	failed  chan struct{}
 	judge   atomic.Pointer[judge] // only run stores it
@@ -53,10 +54,10 @@ type Set struct {
 	users int // guarded by monitor.mu
 	stop  context.CancelFunc
 
-	mu         sync.Mutex             // guards the fields below
-	callbacks  map[uint64][]*callback // by the ID of their key
-	informants []string               // the peers that had something to report last time
-	dueSince   time.Time              // when the gate first waited for work to arrive
+	mu         sync.Mutex           // guards the fields below
+	callbacks  map[uint64]*callback // each key's first callback, by the key's ID
+	informants []string             // the peers that had something to report last time
+	dueSince   time.Time            // when the gate first waited for work to arrive
 }
 
 // keys describes the local keys, if runs must last for at least proof.
@@ -64,10 +65,31 @@ func (s *Set) keys(now time.Time, proof time.Duration) keys {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := make(keys, 0, len(s.callbacks))
-	for _, callbacks := range s.callbacks {
-		all = append(all, worst(callbacks, now, proof))
+	for _, first := range s.callbacks {
+		all = append(all, worst(first, now, proof))
 	}
 	return all
+}
+
+func (s *Set) hasKeys() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.callbacks) > 0
+}
+
+// removeLocked takes a callback off the list of its key.
+func (s *Set) removeLocked(c *callback) {
+	switch before := s.callbacks[c.id]; {
+	case before != c:
+		for before.next != c {
+			before = before.next
+		}
+		before.next = c.next
+	case c.next != nil:
+		s.callbacks[c.id] = c.next
+	default:
+		delete(s.callbacks, c.id)
+	}
 }
 
 // noteProofLocked remembers that a key has worked, before that changes.

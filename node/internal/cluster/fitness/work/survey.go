@@ -10,7 +10,6 @@ import (
 
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
-	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
 // Topic is the topic of node.Node.Ask under which nodes report on their sets.
@@ -71,14 +70,13 @@ func (m *Monitor) peersInOrder(preferred func(membership.Member) bool) []string 
 
 // survey asks peers until their answers are enough.
 func (m *Monitor) survey(ctx context.Context, q question, peers []string, enough func(survey) bool) (s survey) {
-	body, _ := json.Marshal(q) // A question always encodes.
 	for size := sampleSize; len(peers) > 0; size = min(2*size, maxBatch) {
 		batch := peers[:min(size, len(peers))]
 		peers = peers[len(batch):]
 		answers, errs := make([][]report, len(batch)), make([]error, len(batch))
 		var asking sync.WaitGroup
 		for i, id := range batch {
-			asking.Go(func() { answers[i], errs[i] = m.ask(ctx, id, body) }) // Stops at its timeout.
+			asking.Go(func() { answers[i], errs[i] = m.ask(ctx, id, q) }) // Stops at its timeout.
 		}
 		asking.Wait()
 		for i, id := range batch {
@@ -105,19 +103,12 @@ func (s *survey) add(from string, reports []report, err error) {
 }
 
 // ask returns errors.ErrUnsupported for a peer of release 0.6.0 or earlier.
-func (m *Monitor) ask(ctx context.Context, id string, body []byte) (reports []report, err error) {
+func (m *Monitor) ask(ctx context.Context, id string, q question) ([]report, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.rt.Allow(askTimeout))
 	defer cancel()
-	q, reply := &wire.AskRequest{Header: m.peers.Header(), To: id, Topic: []byte(Topic), Body: body}, &wire.AskReply{}
-	err = m.peers.CallBriefly(ctx, id, wire.MethodAsk, q, reply)
-	switch {
-	case peer.IsReplaced(err): // That process is gone.
+	reports, err := peer.AskJSON[[]report](ctx, m.peers, id, Topic, q)
+	if peer.IsReplaced(err) { // That process is gone.
 		return nil, nil
-	case peer.UnknownMethod(err), err == nil && !reply.GetFound():
-		return nil, errors.ErrUnsupported
-	case err != nil:
-		return nil, err
 	}
-	err = json.Unmarshal(reply.GetBody(), &reports)
 	return reports, err
 }
