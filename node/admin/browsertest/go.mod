@@ -6,7 +6,7 @@ go 1.26.0
 require (
 	github.com/chromedp/chromedp v0.24.0
 	github.com/hashicorp/go-hclog v1.6.3
-	github.com/oarlock/oarlock v0.0.0
+	github.com/oarlock/oarlock v0.0.0-00010101000000-000000000000
 )
 
 require (

@@ -7,7 +7,7 @@ require (
 	github.com/go-sql-driver/mysql v1.9.3
 	github.com/google/go-cmp v0.7.0
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/oarlock/oarlock v0.0.0
+	github.com/oarlock/oarlock v0.0.0-00010101000000-000000000000
 	modernc.org/sqlite v1.62.0
 )
 

@@ -8,7 +8,7 @@ require (
 	github.com/gin-gonic/gin v1.13.0
 	github.com/go-chi/chi/v5 v5.5.0
 	github.com/modelcontextprotocol/go-sdk v1.9.1
-	github.com/oarlock/oarlock v0.0.0
+	github.com/oarlock/oarlock v0.0.0-00010101000000-000000000000
 )
 
 require (
