@@ -21,7 +21,7 @@ func terms() []term {
 		{Lock, "acquire and release an uncontended lock"},
 		{Handoff, "acquire and release one lock that all clients want"},
 		{Campaign, "win and resign an uncontested election"},
-		{Watch, "time from a write until other clients see it"},
+		{Watch, "a write, until other clients have seen it"},
 		{Routed, "an HTTP request to any process, answered by a random key's task"},
 		{TakeoverTasks, fmt.Sprintf("time from SIGKILL until all %d tasks run again", TaskKeys)},
 		{Found, "time to bootstrap a new cluster"},
