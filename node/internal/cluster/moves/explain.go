@@ -12,6 +12,9 @@ import (
 const (
 	// gatherTime lets the subjects that move together share a question, and lets their work start first.
 	gatherTime = 250 * time.Millisecond
+	// While at least minWave subjects arrive in each gatherTime, that time repeats up to maxGatherings times.
+	minWave       = 64
+	maxGatherings = 4
 	// answerTime is how long a former holder has to answer, and gossip to report its shutdown.
 	answerTime = time.Second
 	// A former holder that did not answer is asked again if it returns within correctionPeriod.
@@ -25,7 +28,7 @@ const (
 
 // explain records the changes that have gathered for a former holder.
 func (r *Recorder) explain(ctx context.Context, former Former) {
-	syncx.SleepOrWake(ctx, r.flushing.Done(), gatherTime)
+	r.awaitEndOfWave(ctx, former)
 	r.mu.Lock()
 	all := r.gathering[former]
 	delete(r.gathering, former)
@@ -35,6 +38,21 @@ func (r *Recorder) explain(ctx context.Context, former Former) {
 		batches.Go(func() { r.explainBatch(ctx, former, holds) }) // Stops within about correctionPeriod.
 	}
 	batches.Wait()
+}
+
+// awaitEndOfWave waits while many subjects arrive from a former holder, whose moves the history would delay.
+func (r *Recorder) awaitEndOfWave(ctx context.Context, former Former) {
+	before := 0
+	for range maxGatherings {
+		syncx.SleepOrWake(ctx, r.flushing.Done(), gatherTime)
+		r.mu.Lock()
+		count := len(r.gathering[former])
+		r.mu.Unlock()
+		if count-before < minWave {
+			return
+		}
+		before = count
+	}
 }
 
 func (r *Recorder) explainBatch(ctx context.Context, former Former, holds []*hold) {
