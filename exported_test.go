@@ -1,3 +1,5 @@
+//go:build integration
+
 package oarlock_test
 
 import (
@@ -35,7 +37,7 @@ func TestSurface_Implementation(t *testing.T) {
 	if diff := cmp.Diff(strings.Fields(string(want)), got); diff != "" {
 		t.Errorf("the exported names differ from %s (-listed +exported):\n%s\n"+
 			"Put new implementation under internal. If a name must be exported, run\n"+
-			"'go test . -run TestSurface -update', and give the reason in the commit.", exportedList, diff)
+			"'go test -tags integration . -run TestSurface -update', and give the reason in the commit.", exportedList, diff)
 	}
 }
 

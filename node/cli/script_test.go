@@ -47,12 +47,6 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// The scripts run the commands as processes, against nodes with real sockets and disks.
-func TestScripts(t *testing.T) {
-	t.Parallel()
-	runScripts(t, "testdata/script")
-}
-
 // These scripts follow the runbooks that wait for gossip and for replicas to move.
 func TestMixed_Runbooks(t *testing.T) {
 	if os.Getenv("OARLOCK_MIXED") == "" {

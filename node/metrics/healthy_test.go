@@ -1,3 +1,5 @@
+//go:build integration
+
 package metrics
 
 import (
@@ -104,11 +106,4 @@ func labelled(registry *prometheus.Registry) series {
 		}
 	}
 	return all
-}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
 }

@@ -3,11 +3,14 @@ package task_test
 import (
 	"context"
 	"fmt"
+	"log"
+	"os"
 
-	"github.com/oarlock/oarlock/node/app"
+	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/task"
 )
 
+// A service gets its node from package app, which has the same example as a whole program.
 func Example() {
 	type Tenant struct{ Plan string }
 	ctx, stop := context.WithCancel(context.Background())
@@ -19,17 +22,36 @@ func Example() {
 		<-ctx.Done()
 		return nil
 	}
-	args := []string{"--dev", "--http=127.0.0.1:0", "--listen=127.0.0.1:0", "--log-level=error"}
-	err := app.Run(ctx, args, nil, func(ctx context.Context, a *app.App) error {
-		tenants, err := task.Open[Tenant](ctx, a.Node, "tenants", nil)
-		if err != nil {
-			return err
-		}
-		a.Go(func(ctx context.Context) error { return tenants.Run(ctx, work) })
-		return tenants.Put(ctx, "acme", Tenant{Plan: "gold"})
-	})
+	n, closeNode := openNode(ctx)
+	defer closeNode()
+	tenants, err := task.Open[Tenant](ctx, n, "tenants", nil)
 	if err != nil {
-		fmt.Println(err)
+		log.Fatal(err)
+	}
+	if err := tenants.Put(ctx, "acme", Tenant{Plan: "gold"}); err != nil {
+		log.Fatal(err)
+	}
+	if err := tenants.Run(ctx, work); ctx.Err() == nil {
+		log.Fatal(err)
 	}
 	// Output: working for acme on the plan gold
+}
+
+// openNode starts a cluster of one node for an example.
+func openNode(ctx context.Context) (n *node.Node, stop func()) {
+	dir, err := os.MkdirTemp("", "oarlock")
+	if err != nil {
+		log.Fatal(err)
+	}
+	n, err = node.Open(ctx, node.Config{Name: "app-1", Dir: dir, Bind: "127.0.0.1:0", Bootstrap: 1, Shards: 1, Replicas: 1})
+	if err == nil {
+		err = n.Ready(ctx)
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+	return n, func() {
+		_ = n.Close()
+		_ = os.RemoveAll(dir)
+	}
 }

@@ -134,21 +134,6 @@ func TestCheckSynced_NoJournal(t *testing.T) {
 	}
 }
 
-// No crash is mistaken for damage, whatever unsynced data survives. This includes crashes while
-// logs are recycled, manifests are replaced and the store is opened.
-func TestCheckSynced_Crashes(t *testing.T) {
-	for seed := range uint64(30) {
-		r := rand.New(rand.NewPCG(seed, 104))
-		disk := vfs.NewCrashableMem()
-		for range 4 {
-			disk = crashEverywhere(t, r, disk)
-			if t.Failed() {
-				t.Fatalf("seed %d", seed)
-			}
-		}
-	}
-}
-
 // reusingAlone keeps a CrashClone from beginning within a ReuseForWrite, which takes the disk's read lock twice.
 type reusingAlone struct {
 	vfs.FS

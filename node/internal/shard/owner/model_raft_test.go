@@ -1,3 +1,5 @@
+//go:build integration
+
 package owner
 
 // This file is an abstract Raft. An election is one step and needs the vote of one other member. An

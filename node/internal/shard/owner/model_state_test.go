@@ -1,3 +1,5 @@
+//go:build integration
+
 package owner
 
 // The model_*_test.go files are an executable specification of shard ownership. They model an
