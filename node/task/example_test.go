@@ -31,7 +31,8 @@ func Example() {
 	if err := tenants.Put(ctx, "acme", Tenant{Plan: "gold"}); err != nil {
 		log.Fatal(err)
 	}
-	if err := tenants.Run(ctx, work); ctx.Err() == nil {
+	err = tenants.Run(ctx, work)
+	if ctx.Err() == nil {
 		log.Fatal(err)
 	}
 	// Output: working for acme on the plan gold
