@@ -1,8 +1,10 @@
 package entity
 
 import (
+	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,10 +16,25 @@ func TestDelivery_FirstAttemptsBeforeRetries(t *testing.T) {
 	for _, senders := range []int{10, maxSendingPerReceiver + 20} {
 		t.Run(fmt.Sprint(senders), func(t *testing.T) {
 			setup{}.run(t, func(t *testing.T, r *rig) {
+				attempted := make([]atomic.Bool, senders)
 				for i := range senders {
-					r.do(fmt.Sprint(i), r.send("b", steps(sleep(slow), add(-100))))
+					note := func(context.Context, *Entity[account]) error {
+						attempted[i].Store(true)
+						return nil
+					}
+					r.do(fmt.Sprint(i), r.send("b", steps(sleep(slow), note, add(-100))))
 				}
 				time.Sleep(time.Duration(senders+2) * slow)
+				// Retries run while the last first attempts back off, so those attempts can come later.
+				deadline := time.Now().Add(time.Duration(senders) * slow)
+				for i := range attempted {
+					for !attempted[i].Load() {
+						if time.Now().After(deadline) {
+							t.Fatalf("the message of sender %d has had no attempt", i)
+						}
+						time.Sleep(slow)
+					}
+				}
 				for round := range 3 {
 					r.do("healthy", r.send("b", slices.Repeat([]script{add(1)}, 5)...))
 					r.await("b", account{Balance: 5 * (round + 1)}, slow+time.Second)
