@@ -36,15 +36,20 @@ func runTasks(c *rig.Cluster, i int, sets []string) {
 	}
 }
 
-// putTasks gives all tasks a value through node i, and waits until they run with that value.
+// putTasks gives all tasks a value through node i, and waits until they run with that value. It puts all
+// keys first, because a key leaves a broken node only while other keys work on a peer.
 func putTasks(t *testing.T, c *rig.Cluster, i int, sets []string, value string) taskStarts {
-	starts := taskStarts{}
+	var keys []string
 	for _, set := range sets {
 		for k := range 6 {
 			key := fmt.Sprint(set, "/", k)
 			c.Must(i, protocol.Request{Op: "put-task", Key: key, Value: value})
-			starts[key] = await(t, c, i, "get", key, func(s tenants.Start) bool { return s.Value == value })
+			keys = append(keys, key)
 		}
+	}
+	starts := taskStarts{}
+	for _, key := range keys {
+		starts[key] = await(t, c, i, "get", key, func(s tenants.Start) bool { return s.Value == value })
 	}
 	return starts
 }
