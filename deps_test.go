@@ -238,35 +238,35 @@ var levels = [][]string{
 // features lists the public packages below node, each with the packages of node/internal that it and
 // its subpackages may import.
 var features = map[string][]string{
-	"node/admin":     {"cluster/moves", "taskstore", "base", "bridge", "base/keyspace", "base/printable", "storage/writeback"},
-	"node/app":       {"base", "bridge", "client/forward", "base/printable", "base/syncx", "service", "service/settings"},
+	"node/admin":     {"cluster/moves", "upper/taskstore", "base", "bridge", "base/keyspace", "base/printable", "storage/writeback"},
+	"node/app":       {"base", "bridge", "client/forward", "base/printable", "base/syncx", "upper/service", "upper/service/settings"},
 	"node/call":      {"base", "client/call", "base/codec", "wire"},
-	"node/barrier":   {"definitions"},
-	"node/cli":       {"service", "service/settings", "storage/backup", "base", "cluster/bootstrap", "bridge", "base/cronexpr", "base/keyspace", "base/printable", "base/syncx", "cluster/topology", "storage/writeback"},
+	"node/barrier":   {"upper/definitions"},
+	"node/cli":       {"upper/service", "upper/service/settings", "storage/backup", "base", "cluster/bootstrap", "bridge", "base/cronexpr", "base/keyspace", "base/printable", "base/syncx", "cluster/topology", "storage/writeback"},
 	"node/cmd":       nil,
 	"node/crdt":      {"bridge", "base/syncx"},
-	"node/cron":      {"definitions", "base", "base/cronexpr", "base/syncx", "bridge"},
+	"node/cron":      {"upper/definitions", "base", "base/cronexpr", "base/syncx", "bridge"},
 	"node/discovery": {"base", "bridge"},
-	"node/entity":    {"definitions", "base", "bridge", "client/call", "base/codec", "base/keyspace", "base/syncx"},
+	"node/entity":    {"upper/definitions", "base", "bridge", "client/call", "base/codec", "base/keyspace", "base/syncx"},
 	"node/fence":     nil,
 	"node/ids":       nil,
 	"node/limit":     {"bridge", "client/gcra", "client/ratelimit"},
 	"node/metrics":   {"base", "bridge", "base/printable", "client/forward/hop", "cluster/fitness/work"},
 	"node/nodetest":  {"storage/datadir", "env"}, // Package env has the tests' inspector.
-	"node/pool":      {"cluster/moves", "roster", "definitions", "base", "bridge", "client/call", "client/router", "cluster/assign", "cluster/fitness/work", "base/syncx"},
-	"node/task":      {"cluster/moves", "roster", "taskstore", "definitions", "base", "bridge", "client/call", "client/forward/inflight", "cluster/assign", "cluster/fitness/work", "base/codec", "base/hold", "base/keyspace", "base/printable", "base/syncx"},
+	"node/pool":      {"cluster/moves", "upper/roster", "upper/definitions", "base", "bridge", "client/call", "client/router", "cluster/assign", "cluster/fitness/work", "base/syncx"},
+	"node/task":      {"cluster/moves", "upper/roster", "upper/taskstore", "upper/definitions", "base", "bridge", "client/call", "client/forward/inflight", "cluster/assign", "cluster/fitness/work", "base/codec", "base/hold", "base/keyspace", "base/printable", "base/syncx"},
 
 	// This is what task and pool share.
-	"node/internal/roster": {"bridge", "base/syncx", "cluster/assign"},
+	"node/internal/upper/roster": {"bridge", "base/syncx", "cluster/assign"},
 
 	// This is what task and admin share.
-	"node/internal/taskstore": {"base", "bridge", "base/keyspace"},
+	"node/internal/upper/taskstore": {"base", "bridge", "base/keyspace"},
 
 	// This is what task and entity share.
-	"node/internal/definitions": {"base", "bridge"},
+	"node/internal/upper/definitions": {"base", "bridge"},
 
 	// This is no part of a node, but what app and cli share.
-	"node/internal/service": {"base", "bridge", "base/printable", "base/syncx", "service/settings", "storage/datadir"},
+	"node/internal/upper/service": {"base", "bridge", "base/printable", "base/syncx", "upper/service/settings", "storage/datadir"},
 }
 
 // levelOf returns the level of a package, or -1.

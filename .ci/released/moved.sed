@@ -8,6 +8,7 @@ s#node/internal/(raftlog|raftnet|registry|replica)"#node/internal/raft/\1"#
 s#node/internal/(datadir|disk|backup|jsonfields|writeback)"#node/internal/storage/\1"#
 s#node/internal/(hold|callctx|syncx|printable|cronexpr|timing|codec|keyspace)"#node/internal/base/\1"#
 s#node/internal/(testproc)"#node/internal/compat/\1"#
+s#node/internal/(definitions|roster|service|service/settings|taskstore)"#node/internal/upper/\1"#
 s#node/pool/internal/assign"#node/internal/cluster/assign"#
 
 # This test timed its holder's return from a shutdown of varying length, and sometimes failed on its own

@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/taskstore"
+	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
 
 // PutTask adds a key to a task set or changes its value, like task.Set.Put. The value must be JSON. If it

@@ -9,7 +9,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/taskstore"
+	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
 
 // taskOverview is the part of the overview that shows task sets.

@@ -13,7 +13,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/cluster/moves"
-	"github.com/oarlock/oarlock/node/internal/taskstore"
+	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 	"github.com/oarlock/oarlock/node/pool"
 )
 

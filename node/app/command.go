@@ -6,8 +6,8 @@ import (
 	"net"
 
 	"github.com/oarlock/oarlock/node/cli"
-	"github.com/oarlock/oarlock/node/internal/service"
-	"github.com/oarlock/oarlock/node/internal/service/settings"
+	"github.com/oarlock/oarlock/node/internal/upper/service"
+	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
 
 func isCommand(args []string) bool { return len(args) > 0 && args[0] == "oarlock" }

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/pflag"
 
-	"github.com/oarlock/oarlock/node/internal/service"
-	"github.com/oarlock/oarlock/node/internal/service/settings"
+	"github.com/oarlock/oarlock/node/internal/upper/service"
+	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/oarlock/oarlock/node/internal/client/forward"
-	"github.com/oarlock/oarlock/node/internal/service"
+	"github.com/oarlock/oarlock/node/internal/upper/service"
 )
 
 const readyPath = "/readyz"

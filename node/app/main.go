@@ -19,7 +19,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/cli"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
-	"github.com/oarlock/oarlock/node/internal/service"
+	"github.com/oarlock/oarlock/node/internal/upper/service"
 )
 
 // Options configures [MainWith] and [Run]. A nil pointer selects the defaults.

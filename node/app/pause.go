@@ -6,7 +6,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/bridge"
-	"github.com/oarlock/oarlock/node/internal/service/settings"
+	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
 
 // pausedTasks is the value of --pause-tasks. A task that crashes its process takes the quorum before an

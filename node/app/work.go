@@ -7,7 +7,7 @@ import (
 	"net"
 	"net/http"
 
-	"github.com/oarlock/oarlock/node/internal/service"
+	"github.com/oarlock/oarlock/node/internal/upper/service"
 )
 
 // work is what Run adds to a Service: the set-up, its mux and middleware, and the listener of --http.

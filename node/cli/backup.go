@@ -13,8 +13,8 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
-	"github.com/oarlock/oarlock/node/internal/service/settings"
 	"github.com/oarlock/oarlock/node/internal/storage/writeback"
+	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
 
 func completeFiles(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
-	"github.com/oarlock/oarlock/node/internal/service/settings"
+	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 	"github.com/oarlock/oarlock/transport/secure"
 )
 

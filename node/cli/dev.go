@@ -18,8 +18,8 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
-	"github.com/oarlock/oarlock/node/internal/service"
-	"github.com/oarlock/oarlock/node/internal/service/settings"
+	"github.com/oarlock/oarlock/node/internal/upper/service"
+	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
 
 const devReadyTimeout = 2 * time.Minute

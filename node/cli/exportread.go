@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/oarlock/oarlock/node/admin"
-	"github.com/oarlock/oarlock/node/internal/service/settings"
+	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
 
 // An exportFile is an export that other tools may have rewritten. An import does not use the dates of

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/oarlock/oarlock/node/internal/service/settings"
+	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
 
 // readDecimals applies settings.ReadDecimals to cmd and its subcommands.

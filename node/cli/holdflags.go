@@ -10,7 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/admin"
-	"github.com/oarlock/oarlock/node/internal/service/settings"
+	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
 
 const holdHelp = `COMMAND runs without a shell, with OARLOCK_FENCING_TOKEN set, and gets the standard streams

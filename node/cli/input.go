@@ -6,8 +6,8 @@ import (
 	"io"
 	"os"
 
-	"github.com/oarlock/oarlock/node/internal/service/settings"
 	"github.com/oarlock/oarlock/node/internal/storage/writeback"
+	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
 
 const standardStream = settings.StandardStream

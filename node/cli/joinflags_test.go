@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oarlock/oarlock/node/internal/service/settings"
+	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
 
 // Wrong arguments of serve, lock and once fail before any node is contacted, and name the cause.

@@ -18,7 +18,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
-	"github.com/oarlock/oarlock/node/internal/service"
+	"github.com/oarlock/oarlock/node/internal/upper/service"
 )
 
 // The exit codes that ExitCode returns. The commands lock and once have their own; see docs/cli.md.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/oarlock/oarlock/node/internal/service"
+	"github.com/oarlock/oarlock/node/internal/upper/service"
 )
 
 func (a *app) serveCommand() *cobra.Command {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oarlock/oarlock/node/internal/service/settings"
+	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
 
 // Clients of the admin API read variables as serve does.

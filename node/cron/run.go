@@ -11,7 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
-	"github.com/oarlock/oarlock/node/internal/definitions"
+	"github.com/oarlock/oarlock/node/internal/upper/definitions"
 )
 
 // retryDelay is the pause after a call to the cluster has failed.

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/definitions"
+	"github.com/oarlock/oarlock/node/internal/upper/definitions"
 )
 
 // The records of a schedule are keyPrefix + escaped name + "/" + stateKey, and the same with

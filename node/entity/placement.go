@@ -12,7 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
-	"github.com/oarlock/oarlock/node/internal/definitions"
+	"github.com/oarlock/oarlock/node/internal/upper/definitions"
 	"github.com/oarlock/oarlock/node/pool"
 )
 

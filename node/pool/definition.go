@@ -9,7 +9,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/cluster/assign"
-	"github.com/oarlock/oarlock/node/internal/definitions"
+	"github.com/oarlock/oarlock/node/internal/upper/definitions"
 )
 
 // MaxPartitions is the largest number of partitions in a pool.

@@ -8,7 +8,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/cluster/assign"
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
-	"github.com/oarlock/oarlock/node/internal/roster"
+	"github.com/oarlock/oarlock/node/internal/upper/roster"
 )
 
 // A WorkerState says whether a worker takes partitions.

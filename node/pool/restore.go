@@ -5,7 +5,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/cluster/assign"
-	"github.com/oarlock/oarlock/node/internal/definitions"
+	"github.com/oarlock/oarlock/node/internal/upper/definitions"
 )
 
 func newKeeper(n *node.Node, name string) *definitions.Keeper {

@@ -12,7 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/assign"
-	"github.com/oarlock/oarlock/node/internal/roster"
+	"github.com/oarlock/oarlock/node/internal/upper/roster"
 )
 
 // tierInterval is the least time between two looks of the planner at the tiers.

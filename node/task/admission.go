@@ -9,7 +9,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/client/call"
 	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
-	"github.com/oarlock/oarlock/node/internal/taskstore"
+	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
 
 // Reasons why a request that reached a holder does not run there. They are shown to the client.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/oarlock/oarlock/node/internal/taskstore"
+	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
 
 // A planSimulation stores the changes of a balance as a planner would.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/taskstore"
+	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
 
 // definitionTopic, followed by a set's name, is the topic of Node.Ask for the set's definition.

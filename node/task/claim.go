@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
-	"github.com/oarlock/oarlock/node/internal/taskstore"
+	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
 
 // claims has the incoming keys that are ready to move. One goroutine claims them in batches. Each claim

@@ -7,7 +7,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
-	"github.com/oarlock/oarlock/node/internal/roster"
+	"github.com/oarlock/oarlock/node/internal/upper/roster"
 )
 
 // maxPlaceWait is how long a stop waits for the next claim under Options.MaxStarting.

@@ -8,7 +8,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
-	"github.com/oarlock/oarlock/node/internal/taskstore"
+	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
 
 // A mirror is a copy of the set's records in one shard. It holds the shard's gate. All partitions

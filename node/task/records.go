@@ -7,7 +7,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/codec"
-	"github.com/oarlock/oarlock/node/internal/taskstore"
+	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
 
 // An Entry is a key of a set and its value.

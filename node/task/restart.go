@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/taskstore"
+	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
 
 // A restart applies to every supervisor of its key that is older than the restart's revision. A node

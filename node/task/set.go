@@ -18,8 +18,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/printable"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
-	"github.com/oarlock/oarlock/node/internal/definitions"
-	"github.com/oarlock/oarlock/node/internal/taskstore"
+	"github.com/oarlock/oarlock/node/internal/upper/definitions"
+	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 	"github.com/oarlock/oarlock/node/pool"
 )
 

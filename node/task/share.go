@@ -2,7 +2,7 @@ package task
 
 import (
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
-	"github.com/oarlock/oarlock/node/internal/roster"
+	"github.com/oarlock/oarlock/node/internal/upper/roster"
 )
 
 // share counts the keys that this worker will have after the planner's next round.

@@ -11,7 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
-	"github.com/oarlock/oarlock/node/internal/roster"
+	"github.com/oarlock/oarlock/node/internal/upper/roster"
 )
 
 // revokeAfter is how long a worker waits for a key's lock before it asks the holder to release the

@@ -2,7 +2,7 @@ package main
 
 // definitionMutants break the rules by which definitions outlast a recovery that loses writes.
 func definitionMutants() []mutant {
-	const definitions, scenarios = "node/internal/definitions", "node/internal/scenario/recovery"
+	const definitions, scenarios = "node/internal/upper/definitions", "node/internal/scenario/recovery"
 	return []mutant{{
 		name: "pool-trusts-lost-floor", pkg: "node/pool",
 		testPkg: "node/pool", run: "TestSlot_Acquire_LostFloor", check: "two holders",

@@ -89,7 +89,7 @@ func taskMutants() []mutant {
 		from: "isTaskRecord(command.TxnOpKey(op))",
 		to:   "false",
 	}, {
-		name: "pause-precedes-shard-format", pkg: "node/internal/taskstore",
+		name: "pause-precedes-shard-format", pkg: "node/internal/upper/taskstore",
 		testPkg: task, run: "TestOldFormat_PauseDuringRise", check: "ended the pause",
 		from: "s.n.Shard(key), base.TaskKeysFormat",
 		to:   "s.n.Shard(key), base.MinFormat",

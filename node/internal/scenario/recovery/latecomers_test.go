@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/cron"
-	"github.com/oarlock/oarlock/node/internal/definitions"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/internal/upper/definitions"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 

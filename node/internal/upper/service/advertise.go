@@ -15,8 +15,8 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
-	"github.com/oarlock/oarlock/node/internal/service/settings"
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
+	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
 
 const (

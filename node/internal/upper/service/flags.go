@@ -9,7 +9,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
-	"github.com/oarlock/oarlock/node/internal/service/settings"
+	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
 
 // DefaultShutdownTimeout is the default of --shutdown-timeout.
