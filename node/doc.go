@@ -42,8 +42,9 @@
 //
 // A call blocks until it is answered or its context ends. A context without a deadline gets
 // [Config.RequestTimeout]. The exceptions are Lock, RLock, LockAll, Semaphore, Campaign, Lead,
-// RunOnce, Ready, Drain, DrainNode and Backup. Without a deadline they wait indefinitely,
-// even while no quorum can be reached, so give them a deadline.
+// RunOnce, Ready, Drain, DrainNode, HandOver, Backup, PlanRecovery and Recover. They can wait
+// indefinitely, even while no quorum can be reached, so give them a deadline. Health and
+// CheckStartup have limits of their own.
 //
 // A deadline on [Shard.Lead] or [Shard.RunOnce] also cancels fn, which receives the same context.
 // Work that takes longer than the deadline is then restarted forever. To limit only the wait,

@@ -97,7 +97,7 @@ type ForwardOptions struct {
 // the shard has moved.
 //
 // A restart fails no requests if the process calls [Node.HandOver], [http.Server.Shutdown] and
-// [Node.Shutdown], in that order. docs/operations.md lists the other conditions. A closed node still
+// [Node.Shutdown], in that order. docs/shutdown.md lists the other conditions. A closed node still
 // forwards to owners that have the tag and were already running when it closed. Such a request starts
 // only once its body does.
 func (n *Node) Forward(key func(*http.Request) string, opts *ForwardOptions, h http.Handler) http.Handler {

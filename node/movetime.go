@@ -10,7 +10,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
-// A cautious estimate of a stopping node's moves. docs/operations.md explains it, and bench/moves
+// A cautious estimate of a stopping node's moves. docs/shutdown.md explains it, and bench/moves
 // measures the real times.
 const (
 	moveOverhead       = 3 * time.Second

@@ -23,7 +23,7 @@ type ServiceOptions struct {
 	// a negative value means no delay. It may be at most half of ShutdownTimeout.
 	ShutdownDelay time.Duration
 	// ShutdownTimeout limits the whole shutdown. Zero means 25 s, or more if Config.DrainTimeout needs it.
-	// docs/serve.md explains how the steps share this time.
+	// docs/shutdown.md explains how the steps share this time.
 	ShutdownTimeout time.Duration
 	// Admin configures the admin API and the dashboard. By default, anyone who reaches [Service.Handler]
 	// can see the status, and nobody can read values or make changes.

@@ -14,7 +14,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/client/retry"
 )
 
-// Limits on the attempts of one handler with one peer. docs/limits.md lists them.
+// Limits on the attempts of one handler with one peer. docs/internals/buffers.md lists them.
 const (
 	minUnaccepted = 16
 	maxUnaccepted = 256

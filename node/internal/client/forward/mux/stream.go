@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// The sizes of windows. docs/limits.md lists them.
+// The sizes of windows. docs/internals/buffers.md lists them.
 const (
 	firstWindow = 128 << 10 // part of the protocol
 	maxWindow   = 4 << 20
