@@ -1,10 +1,11 @@
-# Alert rules for oarlock. Each scrape job is taken to be one cluster. The thresholds suit the
-# default timeouts and a daily backup; see docs/metrics.md.
+# Alert rules for oarlock. Targets with the same labels cluster, namespace and job are taken to be one
+# oarlock cluster. The first two labels are optional. The thresholds suit the default timeouts and a
+# daily backup; see docs/metrics.md.
 groups:
   - name: oarlock
     rules:
       - alert: OarlockShardsUnavailable
-        expr: min by (job) (oarlock_shards_without_owner) > 0
+        expr: min by (cluster, namespace, job) (oarlock_shards_without_owner) > 0
         for: 1m
         labels:
           severity: critical
@@ -15,7 +16,7 @@ groups:
       - alert: OarlockNodePartitioned
         expr: |
           oarlock_shards_without_owner > 0
-            and on (job) min by (job) (oarlock_shards_without_owner) == 0
+            and on (cluster, namespace, job) min by (cluster, namespace, job) (oarlock_shards_without_owner) == 0
         for: 2m
         labels:
           severity: warning
@@ -25,8 +26,8 @@ groups:
 
       - alert: OarlockNoFailureTolerance
         expr: |
-          max by (job) (oarlock_failure_tolerance) == 0
-            and on (job) min by (job) (oarlock_shards_without_owner) == 0
+          max by (cluster, namespace, job) (oarlock_failure_tolerance) == 0
+            and on (cluster, namespace, job) min by (cluster, namespace, job) (oarlock_shards_without_owner) == 0
         for: 10m
         labels:
           severity: critical
@@ -35,7 +36,7 @@ groups:
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocknofailuretolerance
 
       - alert: OarlockShardsDegraded
-        expr: min by (job) (oarlock_shards_degraded) > 0
+        expr: min by (cluster, namespace, job) (oarlock_shards_degraded) > 0
         for: 30m
         labels:
           severity: warning
@@ -44,7 +45,7 @@ groups:
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockshardsdegraded
 
       - alert: OarlockReplicasLagging
-        expr: max by (job, member) (oarlock_member_lagging_replicas) > 0
+        expr: max by (cluster, namespace, job, member) (oarlock_member_lagging_replicas) > 0
         for: 3m
         labels:
           severity: warning
@@ -53,7 +54,9 @@ groups:
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockreplicaslagging
 
       - alert: OarlockZoneHoldsMajority
-        expr: min by (job) (oarlock_shards_with_majority_zone) > 0 and min by (job) (oarlock_zones) >= 3
+        expr: |
+          min by (cluster, namespace, job) (oarlock_shards_with_majority_zone) > 0
+            and min by (cluster, namespace, job) (oarlock_zones) >= 3
         for: 30m
         labels:
           severity: warning
@@ -62,7 +65,7 @@ groups:
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockzoneholdsmajority
 
       - alert: OarlockNodeStopped
-        expr: max by (job, instance) (oarlock_node_state{state=~"failed|removed"}) == 1
+        expr: max by (cluster, namespace, job, instance) (oarlock_node_state{state=~"failed|removed"}) == 1
         for: 1m
         labels:
           severity: critical
@@ -71,7 +74,7 @@ groups:
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocknodestopped
 
       - alert: OarlockNodeWithoutCluster
-        expr: max by (job, instance) (oarlock_node_state{state="starting"}) == 1
+        expr: max by (cluster, namespace, job, instance) (oarlock_node_state{state="starting"}) == 1
         for: 5m
         labels:
           severity: warning
@@ -80,7 +83,7 @@ groups:
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocknodewithoutcluster
 
       - alert: OarlockNodeUnfit
-        expr: max by (job, member, reason) (max_over_time(oarlock_member_unfit[5m])) == 1
+        expr: max by (cluster, namespace, job, member, reason) (max_over_time(oarlock_member_unfit[5m])) == 1
         for: 10m
         labels:
           severity: warning
@@ -90,7 +93,7 @@ groups:
 
       # The range bridges the gap while failing work moves to another node.
       - alert: OarlockWorkFailing
-        expr: max by (job, kind, name) (max_over_time(oarlock_work_failing[90s])) > 0
+        expr: max by (cluster, namespace, job, kind, name) (max_over_time(oarlock_work_failing[90s])) > 0
         for: 3m
         labels:
           severity: warning
@@ -100,7 +103,7 @@ groups:
 
       # OarlockWorkFailing stays quiet once the work has left the node, and OarlockNodeUnfit takes ten minutes.
       - alert: OarlockWorkFailsOnNode
-        expr: max by (job, member) (oarlock_member_unfit{reason="work"}) == 1
+        expr: max by (cluster, namespace, job, member) (oarlock_member_unfit{reason="work"}) == 1
         for: 1m
         labels:
           severity: warning
@@ -120,9 +123,9 @@ groups:
       # The verdict also covers nodes that are not scraped, and those of releases that report no working keys.
       - alert: OarlockAllKeysFailing
         expr: |
-          sum by (job, kind, name) (oarlock_work_failing) >= 2
-            and sum by (job, kind, name) (oarlock_work_working) == 0
-            and on (job) oarlock_health{verdict="healthy"} == 0
+          sum by (cluster, namespace, job, kind, name) (oarlock_work_failing) >= 2
+            and sum by (cluster, namespace, job, kind, name) (oarlock_work_working) == 0
+            and on (cluster, namespace, job) oarlock_health{verdict="healthy"} == 0
         for: 1m
         labels:
           severity: critical
@@ -131,7 +134,7 @@ groups:
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockallkeysfailing
 
       - alert: OarlockLiveValueInvalid
-        expr: max by (job, shard, key) (oarlock_live_value_invalid) == 1
+        expr: max by (cluster, namespace, job, shard, key) (oarlock_live_value_invalid) == 1
         for: 2m
         labels:
           severity: warning
@@ -150,8 +153,8 @@ groups:
 
       - alert: OarlockCallsFailing
         expr: |
-          sum by (job, instance) (rate(oarlock_call_failures_total[5m]))
-            / sum by (job, instance) (rate(oarlock_calls_total[5m])) > 0.05
+          sum by (cluster, namespace, job, instance) (rate(oarlock_call_failures_total[5m]))
+            / sum by (cluster, namespace, job, instance) (rate(oarlock_calls_total[5m])) > 0.05
         for: 5m
         labels:
           severity: critical
@@ -160,7 +163,7 @@ groups:
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockcallsfailing
 
       - alert: OarlockLeasesExpiring
-        expr: sum by (job, instance) (increase(oarlock_ownership_changes_total{cause="lease_expired"}[10m])) > 0
+        expr: sum by (cluster, namespace, job, instance) (increase(oarlock_ownership_changes_total{cause="lease_expired"}[10m])) > 0
         for: 20m
         labels:
           severity: warning
@@ -249,7 +252,7 @@ groups:
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockjobrunningtoolong
 
       - alert: OarlockCronOverdue
-        expr: max by (job) (max_over_time(oarlock_cron_overdue_seconds{state="waiting"}[10m])) > 3600
+        expr: max by (cluster, namespace, job) (max_over_time(oarlock_cron_overdue_seconds{state="waiting"}[10m])) > 3600
         labels:
           severity: critical
         annotations:
@@ -257,7 +260,7 @@ groups:
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockcronoverdue
 
       - alert: OarlockAlarmsOverdue
-        expr: max by (job, kind) (max_over_time(oarlock_entity_overdue_seconds[5m])) > 900
+        expr: max by (cluster, namespace, job, kind) (max_over_time(oarlock_entity_overdue_seconds[5m])) > 900
         labels:
           severity: warning
         annotations:
@@ -265,7 +268,7 @@ groups:
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockalarmsoverdue
 
       - alert: OarlockMessagesOverdue
-        expr: max by (job, kind) (max_over_time(oarlock_entity_overdue_message_seconds[5m])) > 300
+        expr: max by (cluster, namespace, job, kind) (max_over_time(oarlock_entity_overdue_message_seconds[5m])) > 300
         labels:
           severity: warning
         annotations:
@@ -273,7 +276,7 @@ groups:
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockmessagesoverdue
 
       - alert: OarlockJobsHeld
-        expr: max by (job) (oarlock_jobs_held) == 1
+        expr: max by (cluster, namespace, job) (oarlock_jobs_held) == 1
         for: 30m
         labels:
           severity: warning
@@ -282,7 +285,7 @@ groups:
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockjobsheld
 
       - alert: OarlockBackupTooOld
-        expr: time() - max by (job) (oarlock_last_backup_timestamp_seconds) > 26 * 3600
+        expr: time() - max by (cluster, namespace, job) (oarlock_last_backup_timestamp_seconds) > 26 * 3600
         for: 1h
         labels:
           severity: warning
@@ -291,7 +294,7 @@ groups:
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockbackuptooold
 
       - alert: OarlockMetricsIncomplete
-        expr: min by (job, instance) (oarlock_source_up) == 0
+        expr: min by (cluster, namespace, job, instance) (oarlock_source_up) == 0
         for: 30m
         labels:
           severity: warning

@@ -5,8 +5,6 @@ package metrics
 import (
 	"encoding/json"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,7 +12,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-type grafanaQuery struct{ Expr, LegendFormat string }
+type grafanaQuery struct {
+	Expr, LegendFormat string
+	ofVariable         bool
+}
 
 // grafanaQueries returns the queries of the dashboard's panels and variables.
 func grafanaQueries(t *testing.T) (queries []grafanaQuery) {
@@ -38,7 +39,7 @@ func grafanaQueries(t *testing.T) (queries []grafanaQuery) {
 	}
 	for _, v := range dashboard.Templating.List {
 		if v.Type == "query" {
-			queries = append(queries, grafanaQuery{Expr: strings.Join(submatches(`^label_values\((.*), \w+\)$`, v.Query), "")})
+			queries = append(queries, grafanaQuery{Expr: strings.Join(submatches(`^label_values\((.*), \w+\)$`, v.Query), ""), ofVariable: true})
 		}
 	}
 	return queries
@@ -53,7 +54,7 @@ func describedLabels() map[string][]string {
 	for d := range ch {
 		name := submatches(`fqName: "(\w+)"`, d.String())[0]
 		own := submatches(`variableLabels: \{(.*?)\}`, d.String())[0]
-		labels[name] = append(strings.Split(own, ","), "job", "instance", "le")
+		labels[name] = append(strings.Split(own, ","), "cluster", "namespace", "job", "instance", "le")
 	}
 	return labels
 }
@@ -88,9 +89,5 @@ func TestGrafana_Promtool(t *testing.T) {
 	for _, q := range grafanaQueries(t) {
 		test += fmt.Sprintf("  - {expr: %q, eval_time: 1m, exp_samples: []}\n", strings.ReplaceAll(q.Expr, "$__rate_interval", "1m"))
 	}
-	path := filepath.Join(t.TempDir(), "grafana.yml")
-	if err := os.WriteFile(path, []byte(test), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	testRules(t, path)
+	testRuleText(t, test)
 }
