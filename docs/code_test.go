@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"go/ast"
+	"go/doc/comment"
 	"go/parser"
 	"go/token"
 	"os"
@@ -17,15 +18,37 @@ import (
 	"testing"
 )
 
-// Every Go block in the repository's Markdown compiles.
+// Every Go block in the repository's Markdown compiles, and so do the programs in package comments.
 func TestCode(t *testing.T) {
 	pages := readPages(t)
 	if !slices.ContainsFunc(pages["README.md"].blocks, func(b block) bool { return b.language == "go" }) {
 		t.Fatal("found no Go code in README.md")
 	}
+	for _, dir := range []string{"node", "node/task"} {
+		pages[dir] = packageComment(t, dir)
+	}
 	if out, err := compile(t, pages); err != nil {
 		t.Errorf("compile: %v\n%s", err, out)
 	}
+}
+
+// packageComment returns a page with the code in a directory's doc.go, which must have some.
+func packageComment(t *testing.T, dir string) page {
+	t.Helper()
+	file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(root, dir, "doc.go"), nil, parser.ParseComments)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var source strings.Builder
+	for _, part := range new(comment.Parser).Parse(file.Doc.Text()).Content {
+		if code, ok := part.(*comment.Code); ok {
+			source.WriteString(code.Text)
+		}
+	}
+	if source.Len() == 0 {
+		t.Fatalf("the package comment of %s has no code", dir)
+	}
+	return page{path: dir + "/doc", blocks: []block{{language: "go", line: 1, code: source.String()}}}
 }
 
 // An error in each kind of block is reported with its page and line.

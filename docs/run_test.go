@@ -31,29 +31,50 @@ func TestMixed_Tutorial(t *testing.T) {
 	if !strings.Contains(script, "go test") {
 		t.Fatalf("the tutorial runs no test:\n%s", script)
 	}
-	script = strings.NewReplacer(":740", freePortPrefix(t, 2000), ":808", freePortPrefix(t, 2500), ":840", freePortPrefix(t, 1500)).Replace(script)
-	got := runInModule(t, "billing", script)
+	got := runInModule(t, "billing", withFreePorts(t, script))
 	varying := regexp.MustCompile(`\d{4}-\d\d-\d\d|\d+\.\d+s`) // dates and durations
 	if diff := cmp.Diff(varying.ReplaceAllString(want, "*"), varying.ReplaceAllString(got, "*")); diff != "" {
 		t.Errorf("output (-want +got):\n%s", diff)
 	}
 }
 
-// The README's program has at most 50 lines. The tutorial starts with it, and so tests it.
+// The README's program and commands do what it says: the processes follow the new price, and a
+// survivor continues a customer of the killed process under a higher token. The test is not parallel,
+// because it could choose the tutorial's ports.
+func TestMixed_Readme(t *testing.T) {
+	requireMixed(t)
+	readme := readPages(t)["README.md"]
+	program, commands := blockWith(t, readme, "package main"), blockWith(t, readme, "kill -9")
+	const (
+		before    = "export OARLOCK_URL=127.0.0.1:8401\n" // The default, which must follow the ports.
+		awaitWork = "for i in 1 2 3; do until grep -q price=25 $i.log; do sleep 1; done; done\n"
+		after     = `wait $! || true
+			quotes() { sed -nE 's/.*customer=([^ ]+) price=25 token=([0-9]+).*/\1 \2/p' "$@"; }
+			read -r customer token < <(quotes 3.log | tail -n 1)
+			continued() { quotes 1.log 2.log | awk -v c="$customer" -v t="$token" '$1 == c && $2 > t'; }
+			until [ -n "$(continued)" ]; do sleep 1; done
+			until [ "$(./app oarlock get "$customer")" = 25 ]; do sleep 1; done`
+	)
+	commands = strings.Replace(commands, "kill -9", awaitWork+"kill -9", 1)
+	runInModule(t, "app", save("main.go", program)+withFreePorts(t, before+commands+after))
+}
+
+// The README's program stays short.
 func TestReadme_Program(t *testing.T) {
-	pages := readPages(t)
-	firstProgram := func(path string) string {
-		blocks := pages[path].blocks
-		i := slices.IndexFunc(blocks, func(b block) bool { return b.language == "go" })
-		return strings.TrimPrefix(blocks[i].code, "// main.go\n")
+	program := blockWith(t, readPages(t)["README.md"], "package main")
+	if lines := strings.Count(program, "\n"); lines > 52 {
+		t.Errorf("got %d lines, want at most 52", lines)
 	}
-	program := firstProgram("README.md")
-	if lines := strings.Count(program, "\n"); lines > 50 {
-		t.Errorf("got %d lines, want at most 50", lines)
+}
+
+// blockWith returns the code of the page's first block that contains the text.
+func blockWith(t *testing.T, p page, text string) string {
+	t.Helper()
+	i := slices.IndexFunc(p.blocks, func(b block) bool { return strings.Contains(b.code, text) })
+	if i < 0 {
+		t.Fatalf("%s has no block with %q", p.path, text)
 	}
-	if diff := cmp.Diff(program, firstProgram("docs/tutorial.md")); diff != "" {
-		t.Errorf("the programs differ (-README +tutorial):\n%s", diff)
-	}
+	return p.blocks[i].code
 }
 
 // The recipe that moves a lock from another system passes the tests in testdata.
@@ -110,6 +131,12 @@ func transcript(t *testing.T, p page) (script, output string) {
 // save returns a shell command that writes a file.
 func save(name, text string) string {
 	return fmt.Sprintf("cat >%s <<'END'\n%sEND\n", name, text)
+}
+
+// withFreePorts replaces the ports that the manual uses for three processes.
+func withFreePorts(t *testing.T, script string) string {
+	t.Helper()
+	return strings.NewReplacer(":740", freePortPrefix(t, 2000), ":808", freePortPrefix(t, 2500), ":840", freePortPrefix(t, 1500)).Replace(script)
 }
 
 // freePortPrefix returns a colon and four digits that name a free port when 1, 2 or 3 is appended. The

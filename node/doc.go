@@ -18,6 +18,34 @@
 //
 // Everything in this package is safe for concurrent use.
 //
+// # A first program
+//
+// This program forms a cluster of one node, takes a lock, and writes under the lock's token. A
+// service runs three or more nodes, which find each other through [Config.Join].
+//
+//	func main() {
+//		if err := run(context.Background()); err != nil {
+//			log.Fatal(err)
+//		}
+//	}
+//
+//	func run(ctx context.Context) error {
+//		n, err := node.Open(ctx, node.Config{Name: "a", Dir: "data", Bind: "127.0.0.1:7401", Bootstrap: 1})
+//		if err != nil {
+//			return err
+//		}
+//		defer n.Shutdown(ctx)
+//
+//		shard := n.Shard("report")
+//		lock, err := shard.Lock(ctx, "report", nil)
+//		if err != nil {
+//			return err
+//		}
+//		defer lock.Unlock(ctx)
+//		_, err = shard.Guarded(lock).Put(ctx, "report", []byte("done"), nil)
+//		return err
+//	}
+//
 // # Where to begin
 //
 //   - Sharding work: [Node.Own], [Node.Forward], [Node.WatchOwners]
@@ -31,6 +59,10 @@
 //
 // # Other packages
 //
+//   - [github.com/oarlock/oarlock/node/cron]: scheduled work
+//   - [github.com/oarlock/oarlock/node/pool]: many partitions, balanced over any nodes
+//   - [github.com/oarlock/oarlock/node/call]: typed calls to the owner of a key
+//   - [github.com/oarlock/oarlock/node/limit]: rate limits across all nodes
 //   - [github.com/oarlock/oarlock/node/entity]: state, alarms and messages for each key
 //   - [github.com/oarlock/oarlock/node/discovery]: service registration and lookup
 //   - [github.com/oarlock/oarlock/node/admin]: an API and a dashboard for operators

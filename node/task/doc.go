@@ -6,6 +6,29 @@
 // share of the tasks, and [Set.Forward] routes requests to them. Package node/app supplies the rest
 // of a service.
 //
+// # A first program
+//
+// Every process runs this program, and one of them at a time runs the task of "acme".
+//
+//	type Tenant struct{ Plan string }
+//
+//	func main() {
+//		app.Main(func(ctx context.Context, a *app.App) error {
+//			tenants, err := task.Open[Tenant](ctx, a.Node, "tenants", nil)
+//			if err != nil {
+//				return err
+//			}
+//			a.Go(func(ctx context.Context) error { return tenants.Run(ctx, work) })
+//			return tenants.Put(ctx, "acme", Tenant{Plan: "gold"})
+//		})
+//	}
+//
+//	func work(ctx context.Context, t *task.Task[Tenant]) error {
+//		slog.Info("working", "tenant", t.Key, "plan", t.Value.Plan, "token", t.Token())
+//		<-ctx.Done() // The tenant has moved, changed or been deleted.
+//		return nil
+//	}
+//
 // # Guarantees
 //
 // A key runs on the owner of its shard, on the holder of its partition in [Options.Pool], or under its
