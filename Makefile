@@ -1,9 +1,7 @@
-# Every target works from a clean checkout and needs only Go. Slow targets state their duration.
+# Every target works from a clean checkout. docs/internals/checks.md lists what the nightly targets need.
 
 GO       ?= go
 FUZZTIME ?= 30s
-MINUTES  ?= 90
-KILLS    ?= 50
 BENCH    ?= .
 PKGS     ?= ./...
 COUNT    ?= 6
@@ -11,7 +9,10 @@ RUNS     ?= 50
 LASTING  ?= dead slow-links lossy-links pauses crash-loop low-disk slow-disk all-slow-disks all-busy failing-work
 BENCHSTAT = v0.0.0-20260908200009-22c9c6c9d4da
 
-.PHONY: test race lint generate bench bench-compare bench-results chaos-short chaos-lasting mutants nightly repeat fuzz ci
+export LASTING
+NIGHTLY = $(shell MAKEFLAGS= $(MAKE) -s -f .ci/nightly.mk list LASTING="$(LASTING)")
+
+.PHONY: test race lint generate bench bench-compare bench-results chaos-short chaos-lasting mutants nightly nightly-list repeat fuzz ci
 
 test: ## the quick tests and the integration tests of every module
 	@set -e; for module in $$(git ls-files go.mod '*/go.mod' | xargs -n 1 dirname | sort); do \
@@ -59,17 +60,22 @@ chaos-lasting-%:
 mutants: ## breaks one safety rule at a time and expects the fault lab to notice, about 15 minutes
 	$(GO) run ./bench/chaos/mutants
 
-nightly: ## every kind of long check with fresh seeds, within MINUTES; KINDS selects some
-	OARLOCK_KILLS=$(KILLS) .ci/nightly $(MINUTES) $(KINDS)
+nightly: ## hours: every kind of long check, also after one has failed
+	@$(MAKE) --no-print-directory -k $(NIGHTLY:%=nightly-%)
+
+nightly-list: ## the kinds of long check
+	@printf '%s\n' $(NIGHTLY)
+
+nightly-%: ## one kind; ROUNDS multiplies its seeds, and SEED repeats a run
+	@.ci/nightly $(MAKE) --no-print-directory -f .ci/nightly.mk $*
 
 repeat: ## the whole suite RUNS times in a row, about 7 minutes each
 	.ci/repeat $(RUNS)
 
 fuzz: ## each fuzz target for FUZZTIME
-	@set -e; for p in $$($(GO) list ./...); do \
-		for f in $$($(GO) test -tags integration -list '^Fuzz' $$p | grep '^Fuzz' || true); do \
-			echo "$$p $$f"; $(GO) test -tags integration -run '^$$' -fuzz "^$$f\$$" -fuzztime $(FUZZTIME) $$p; \
-		done; \
+	@set -e; git grep --untracked -oE '^func Fuzz[A-Za-z0-9_]+' -- '*_test.go' | while read -r file name; do \
+		echo "$${file%/*} $$name"; \
+		$(GO) -C "$${file%/*}" test -tags integration -run "^$$name\$$" -fuzz "^$$name\$$" -fuzztime $(FUZZTIME); \
 	done
 
 ci: ## what a change must pass

@@ -9,9 +9,27 @@ permissions:
   contents: read
 
 jobs:
-  nightly:
+  list:
     runs-on: ubuntu-latest
-    timeout-minutes: 150
+    timeout-minutes: 5
+    outputs:
+      kinds: ${{ steps.list.outputs.kinds }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - id: list
+        run: echo "kinds=$(make nightly-list | jq -Rnc '[inputs]')" >>"$GITHUB_OUTPUT"
+
+  check:
+    name: ${{ matrix.kind }}
+    needs: list
+    runs-on: ubuntu-latest
+    timeout-minutes: 50
+    strategy:
+      fail-fast: false
+      matrix:
+        kind: ${{ fromJSON(needs.list.outputs.kinds) }}
     # The fault lab and the Kubernetes tests create network namespaces.
     container:
       image: golang:1.26-bookworm
@@ -26,9 +44,9 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: make nightly
+      - run: make nightly-${{ matrix.kind }}
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: logs
+          name: logs-${{ matrix.kind }}
           path: /tmp/oarlock-nightly.*

@@ -24,12 +24,15 @@ const (
 )
 
 // seeds returns the range of seeds to run. OARLOCK_SEEDS is one seed, or a range such as 1-100.
-// Without it, the arguments say how many seeds run.
+// Without it, the arguments say how many seeds run. A test without seeds is skipped.
 func seeds(t *testing.T, usual, nightly uint64) (first, last uint64) {
 	text := os.Getenv("OARLOCK_SEEDS")
 	if text == "" && os.Getenv("OARLOCK_NIGHTLY") != "" {
 		return 1, nightly
 	} else if text == "" {
+		if usual == 0 {
+			t.Skip("the runs are long: set OARLOCK_SEEDS, or use make nightly-virtual-lasting")
+		}
 		return 1, usual
 	}
 	from, to, isRange := strings.Cut(text, "-")

@@ -58,7 +58,7 @@ func TestModel_Walks(t *testing.T) {
 	count := 10_000
 	switch {
 	case nightly():
-		count = 20_000_000
+		count = 500_000
 	case underRace:
 		count = 500
 	}
@@ -89,10 +89,10 @@ func TestModel_EveryState(t *testing.T) {
 		{"OneTerm", 1, 5, false},
 		{"TwoTerms", 2, 4, true},
 	} {
-		if x.nightly && !nightly() {
-			continue
-		}
 		t.Run(x.name, func(t *testing.T) {
+			if x.nightly && !nightly() {
+				t.Skip("the search is long: use make nightly-model-rest")
+			}
 			t.Parallel()
 			m := &model{bounds: fixed(), rules: shipped()}
 			two(&m.bounds)

@@ -1,0 +1,182 @@
+# The long checks. "make nightly-KIND" runs the target KIND of this file through .ci/nightly, which
+# sets SEED, the build flags and a time limit. The nightly workflow has one job for each kind.
+#
+# Each kind does a fixed amount of work. Split a kind that needs more than 15 minutes on two cores.
+# A kind whose name ends in "rest" takes all that its siblings leave, so new tests need no entry here.
+
+SHELL       := bash
+.SHELLFLAGS := -euo pipefail -c
+
+KILLS ?= 50
+SOAK  ?= 13m
+
+releases  := $(shell cut -d ' ' -f 1 .ci/releases)
+scenarios := cluster locks ownership placement process records recovery
+
+kinds := \
+	mixed-upgrades mixed-recovery mixed-rest mixed-programs $(releases:%=released-%) \
+	lab $(releases:%=lab-%) $(LASTING:%=lasting-%) virtual virtual-lasting virtual-rest mutants \
+	sick-work sick-disks sick-rest $(scenarios:%=scenario-%) model-walks model-rest deep-rest \
+	race-0 race-1 fuzz newest modules soak deploying kubernetes etcd proxy browser benchmarks
+
+.PHONY: list $(kinds)
+
+list:
+	@printf '%s\n' $(kinds)
+
+deep  = OARLOCK_NIGHTLY=1 OARLOCK_SEED=$(SEED) OARLOCK_KILLS=$(KILLS) .ci/gotest
+mixed = OARLOCK_MIXED=1 $(deep)
+lab   = go run ./bench/chaos -time 90s
+need  = . .ci/debian.sh && need_program
+
+# $(call seeds,N) selects N seeds of the virtual fault lab.
+seeds = OARLOCK_SEEDS=$(SEED)-$$(($(SEED) + $(1) - 1))
+
+# Without micromamba, Kubernetes and etcd must be on the PATH.
+conda = if bin=$$(.ci/conda kubernetes); then PATH=$$bin:$$PATH; fi;
+
+# Every release
+
+upgrade_tests  := ^TestMixed_(UpgradeAndRollback|Packages)
+recovery_tests := ^TestMixed_Recover
+
+mixed-upgrades:
+	$(mixed) node/internal/compat -parallel 4 -run '$(upgrade_tests)'
+
+mixed-recovery:
+	$(mixed) node/internal/compat -parallel 4 -run '$(recovery_tests)'
+
+mixed-rest:
+	$(mixed) node/internal/compat -parallel 4 -skip '$(upgrade_tests)|$(recovery_tests)'
+
+mixed-programs:
+	for dir in $$(git grep -l '^func TestMixed' -- '*_test.go' | xargs dirname | sort -u | grep -vx node/internal/compat); do \
+		$(mixed) $$dir -run ^TestMixed; \
+	done
+
+$(releases:%=released-%): released-%:
+	.ci/released/run all $*
+
+# The fault lab
+
+lab:
+	$(lab) -seed $(SEED) -busy 4 -sync-delay 5ms
+	$(lab) -seed $$(($(SEED) + 1)) -aged
+	$(lab) -seed $$(($(SEED) + 2))
+	$(lab) -seed $$(($(SEED) + 3))
+
+$(releases:%=lab-%): lab-%:
+	$(lab) -seed $(SEED) -release $*
+
+$(LASTING:%=lasting-%): lasting-%:
+	$(MAKE) chaos-lasting-$*
+
+virtual:
+	$(call seeds,100) $(deep) bench/chaos -run ^TestVirtual
+
+virtual-lasting:
+	$(call seeds,1) $(deep) bench/chaos -run ^TestLasting
+
+virtual-rest:
+	$(call seeds,5) $(deep) bench/chaos -skip '^Test(Virtual|Lasting)'
+
+mutants:
+	go run ./bench/chaos/mutants -seed $(SEED)
+
+# The ordinary tests with more seeds and cases
+
+work_tests := ^TestFailingWork
+disk_tests := ^Test(Crash|Damage|Disk)
+
+sick-work:
+	$(deep) node/internal/scenario/sick -run '$(work_tests)'
+
+sick-disks:
+	$(deep) node/internal/scenario/sick -run '$(disk_tests)'
+
+sick-rest:
+	$(deep) node/internal/scenario/sick -skip '$(work_tests)|$(disk_tests)'
+
+$(scenarios:%=scenario-%): scenario-%:
+	$(deep) node/internal/scenario/$*
+
+model-walks:
+	$(deep) node/internal/shard/owner -run ^TestModel_Walks
+
+model-rest:
+	$(deep) node/internal/shard/owner -skip ^TestModel_Walks
+
+# These packages and tests have kinds of their own.
+covered := bench/chaos $(addprefix node/internal/,compat shard/owner scenario/sick $(scenarios:%=scenario/%))
+module_tests := ^Test(Beside|Embedding_Replacements)
+proxy_tests  := ^TestRolloutBehindHAProxy
+
+deep-rest:
+	$(deep) . -skip '$(module_tests)|$(proxy_tests)' $$(go list ./... | grep -v $(covered:%=-e '/oarlock/%$$'))
+
+# Other builds
+
+race-0 race-1: race-%:
+	.ci/race all $*
+	. .ci/raceflags.sh && .ci/gotest node/fence/sqltest "$${race_flags[@]}" ./...
+
+fuzz:
+	$(MAKE) fuzz FUZZTIME=10s
+
+newest:
+	.ci/newest-go .ci/gotest . ./...
+
+# The newest releases of some common modules need the newest Go.
+modules:
+	.ci/newest-go env $(deep) . -run '$(module_tests)'
+	$(deep) docs -run '$(module_tests)'
+
+# Real processes and other programs
+
+soak:
+	OARLOCK_SOAK=$(SOAK) .ci/gotest node/internal/compat -run ^TestSoak
+
+deploying:
+	$(need) pg_createcluster postgresql
+	$(deep) examples/outbox -run ^TestDeploying
+
+kubernetes:
+	$(conda) $(deep) examples/kubernetes/check -run ^TestControllers
+
+# Each test runs alone, so that a skipped test fails the kind.
+etcd:
+	$(need) pg_createcluster postgresql
+	$(need) patroni patroni
+	$(deep) node/etcdapi/conformance
+	$(conda) for name in $$(sed -n 's/^func \(Test\w*\)(t .*/\1/p' node/etcdapi/conformance/nightly/*_test.go); do \
+		.ci/gotest node/etcdapi/conformance/nightly -tags nightly -run "^$$name\$$"; \
+	done
+
+proxy:
+	$(need) haproxy haproxy
+	$(deep) bench/forward -run '$(proxy_tests)'
+
+browser:
+	$(need) chromium chromium
+	$(deep) node/admin/browsertest ./...
+
+# Every benchmark program at its smallest size. The figures mean nothing.
+benchmarks:
+	$(need) wrk wrk
+	go run ./bench -check
+	go run ./bench -stress -check
+	go run ./bench/crdt -nodes 3 -rounds 1 -write 1s -partition 1s
+	go run ./bench/forward -rounds 1 -time 1s -streams 10
+	go run ./bench/moves -rounds 1 -mib 1 -shards 1 -log 1 -timers 1 -departed 1
+	go run ./bench/pool -rounds 1 -workers 4 -partitions 256 -idle 5s
+	go run ./bench/tasks -rounds 1 -tasks 30 -per-key 30 -on-demand 30 -partitions 16
+	go build -o .ci/tools/oarlock ./node/cmd/oarlock
+	$(conda) go run ./bench/lock -rounds 1 -runs 1 -oarlock "$$PWD/.ci/tools/oarlock"
+	go -C bench/peers run . -check
+	go -C bench/peers run ./backup -rounds 1 -mib 1
+	go -C bench/peers run ./calls -rounds 1 -time 100ms -outage 2s -rate 20
+	go -C bench/peers run ./conditions -grace 1s -time 2s -kill calm
+	for mode in calls sends alarms memory; do \
+		go -C bench/peers run ./entities -rounds 1 -round 200ms -callers 6 -keys 100 -entities 1000 $$mode; \
+	done
+	go -C bench/peers run ./limit -rounds 0 -callers 6 # The comparison would need three other servers.
