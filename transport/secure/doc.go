@@ -7,9 +7,11 @@
 //
 // # Credentials
 //
-// A shared secret is enough. HKDF derives a certificate authority from it, and each process issues
-// itself a certificate for a fresh key. These certificates are verified at a fixed date, so no wall
-// clock decides whether they are valid. A process with several secrets is certified by the
+// A shared secret is enough. HKDF-SHA256 derives an Ed25519 certificate authority from it, and each
+// process issues itself a certificate for a fresh key. These certificates are verified at a fixed
+// date, so no wall clock decides whether they are valid.
+//
+// A process with several secrets is certified by the
 // authority of each, so two processes connect whenever they have one secret in common.
 //
 // Alternatively, Config.Certificates supplies the user's own certificates.
