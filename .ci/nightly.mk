@@ -168,7 +168,7 @@ benchmarks:
 	go run ./bench/crdt -nodes 3 -rounds 1 -write 1s -partition 1s
 	go run ./bench/forward -rounds 1 -time 1s -streams 10
 	go run ./bench/moves -rounds 1 -mib 1 -shards 1 -log 1 -timers 1 -departed 1
-	go run ./bench/pool -rounds 1 -workers 4 -partitions 256 -idle 5s
+	go run ./bench/pool -rounds 1 -workers 4 -partitions 256 -run join,kill,double
 	go run ./bench/tasks -rounds 1 -tasks 30 -per-key 30 -on-demand 30 -partitions 16
 	go build -o .ci/tools/oarlock ./node/cmd/oarlock
 	$(conda) go run ./bench/lock -rounds 1 -runs 1 -oarlock "$$PWD/.ci/tools/oarlock"
