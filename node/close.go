@@ -38,11 +38,20 @@ type lifetime struct {
 // Close is idempotent and may be called from any goroutine. That includes a callback of [Node.Own],
 // which Close does not wait for.
 func (n *Node) Close() error {
-	if n.beginStop(StateClosed, nil) {
-		n.stop(nil)
+	finish := n.beginClose()
+	return finish()
+}
+
+// beginClose marks the node as closed, and returns the part of Close that may block.
+func (n *Node) beginClose() (finish func() error) {
+	first := n.beginStop(StateClosed, nil)
+	return func() error {
+		if first {
+			n.stop(nil)
+		}
+		<-n.life.closed
+		return n.life.closeErr
 	}
-	<-n.life.closed
-	return n.life.closeErr
 }
 
 // fail stops a node that cannot continue: its holds are lost, its calls return and its resources

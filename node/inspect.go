@@ -22,6 +22,8 @@ func init() { env.InspectorOf = func(n any) env.Inspector { return inspector{n.(
 // inspector implements env.Inspector, which documents its methods.
 type inspector struct{ n *Node }
 
+func (i inspector) BeginClose() (finish func() error) { return i.n.beginClose() }
+
 func (i inspector) Applied(shard int) (index uint64, ok bool) {
 	m := i.machine(shard)
 	if m == nil {

@@ -114,8 +114,8 @@ func (d *Disk) mount() (*stateFS, raftvfs.FS) {
 	return &stateFS{FS: d.state, f: d.cur}, logFS{d.log, &d.open}
 }
 
-// crash simulates a power failure. Later writes of the running node are discarded and hit no
-// faults, so that the node can be closed.
+// crash simulates a power failure. Later writes of the running node are discarded and no longer wait,
+// so that the node can be closed. Its syncs fail, or it would acknowledge those writes.
 func (d *Disk) crash() {
 	d.gate.Lock()
 	defer d.gate.Unlock()
@@ -124,6 +124,7 @@ func (d *Disk) crash() {
 	if !d.keep {
 		d.state = d.state.CrashClone(vfs.CrashCloneCfg{})
 		d.log.SetIgnoreSyncs(true)
+		d.cur.powerLost = true
 	}
 	d.detachLocked(nil)
 }
@@ -185,7 +186,8 @@ func (d *Disk) copyTo(to *Disk) error {
 
 // faults are the faults of a disk during one run of a node.
 type faults struct {
-	d *Disk
+	d         *Disk
+	powerLost bool // the run's unsynced writes are discarded; guarded by d.gate
 
 	mu sync.Mutex // guards the fields below
 	condition

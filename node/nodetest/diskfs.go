@@ -1,6 +1,7 @@
 package nodetest
 
 import (
+	"errors"
 	"io"
 	"path"
 
@@ -9,6 +10,8 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 )
+
+var errPowerLost = errors.New("the node was killed")
 
 // logFS is the file system for dragonboat's files.
 type logFS struct {
@@ -152,38 +155,31 @@ func (s *stateFile) WriteAt(b []byte, off int64) (int, error) {
 	return s.File.WriteAt(b, off)
 }
 
-// beforeSync applies the disk's faults to a sync. The database does not wait here but in
-// env.Env.AwaitSync.
-func (s *stateFile) beforeSync() error {
+func (s *stateFile) Sync() error { return s.sync(s.File.Sync) }
+
+func (s *stateFile) SyncData() error { return s.sync(s.File.SyncData) }
+
+func (s *stateFile) SyncTo(length int64) (full bool, err error) {
+	err = s.sync(func() (err error) {
+		full, err = s.File.SyncTo(length)
+		return err
+	})
+	return full, err
+}
+
+// sync applies the disk's faults to a sync, which either precedes a power failure or fails. The
+// database does not wait here but in env.Env.AwaitSync.
+func (s *stateFile) sync(syncFile func() error) error {
 	if !s.database {
 		s.f.await()
 	}
-	return s.f.sync()
-}
-
-func (s *stateFile) Sync() error {
-	if err := s.beforeSync(); err != nil {
+	if err := s.f.sync(); err != nil {
 		return err
 	}
 	s.f.d.gate.RLock()
 	defer s.f.d.gate.RUnlock()
-	return s.File.Sync()
-}
-
-func (s *stateFile) SyncData() error {
-	if err := s.beforeSync(); err != nil {
-		return err
+	if s.f.powerLost {
+		return errPowerLost
 	}
-	s.f.d.gate.RLock()
-	defer s.f.d.gate.RUnlock()
-	return s.File.SyncData()
-}
-
-func (s *stateFile) SyncTo(length int64) (full bool, err error) {
-	if err := s.beforeSync(); err != nil {
-		return false, err
-	}
-	s.f.d.gate.RLock()
-	defer s.f.d.gate.RUnlock()
-	return s.File.SyncTo(length)
+	return syncFile()
 }

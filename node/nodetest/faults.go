@@ -11,7 +11,7 @@ import (
 
 // Kill crashes node i immediately, like a power failure. Its traffic stops and its unsynced writes
 // are lost; see Disk.LoseUnsynced. Its holds and calls end as on a closed node, and its connections
-// break a little later. Restart starts it again.
+// break a little later. It acknowledges and grants nothing that its disk has lost. Restart starts it again.
 //
 // The goroutines of the service under test keep running, with cancelled contexts, although their
 // process would be dead. A fake of an external system, such as a database, must therefore reject

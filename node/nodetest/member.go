@@ -163,8 +163,19 @@ func (m *member) take() *node.Node {
 // kill crashes the node. It returns at the instant of the crash, and the node is closed in the
 // background.
 func (m *member) kill() error {
+	cleanUp, err := m.crash()
+	if err != nil {
+		return err
+	}
+	go cleanUp() // stops when the node is closed: start and close wait for it
+	return nil
+}
+
+// crash disconnects the node from its network and its disk. Its goroutines keep running until cleanUp
+// closes the node, and can still answer callers in this process.
+func (m *member) crash() (cleanUp func(), err error) {
 	m.mu.Lock()
-	n := m.node
+	n, inside := m.node, m.inside
 	closing := make(chan struct{})
 	if n != nil {
 		m.node, m.inside, m.closing = nil, nil, closing
@@ -173,36 +184,36 @@ func (m *member) kill() error {
 	m.paused = false
 	m.mu.Unlock()
 	if n == nil {
-		return errors.New("it is down already")
+		return nil, errors.New("it is down already")
 	}
 	m.c.silence(addr) // first, so that no peer receives anything more from the node
+	finishClose := inside.BeginClose()
 	if paused {
 		m.disk.Resume() // the disk was stalled only because of Pause
 	}
 	m.disk.crash()
 	m.c.net.Resume(addr)
-	go func() { // stops when the node is closed: start and close wait for it
+	return func() {
 		defer close(closing)
-		_ = m.closeNode(n) // nothing that the node does has any effect now
+		_ = m.closeNode(finishClose) // reports the loss of the disk
 		m.disk.settle()
 		m.c.reset(addr)
-	}()
-	return nil
+	}, nil
 }
 
 // close closes the node normally, or waits until a killed node is closed.
 func (m *member) close() error {
 	m.settled()
 	if n := m.take(); n != nil {
-		return m.closeNode(n)
+		return m.closeNode(n.Close)
 	}
 	return nil
 }
 
-// closeNode closes n, which must not take long.
-func (m *member) closeNode(n *node.Node) error {
+// closeNode calls the function that closes the node, which must not take long.
+func (m *member) closeNode(closeFunc func() error) error {
 	defer m.c.checks.within(closeLimit, m.disk.delays, "close node %d", m.i)()
-	return n.Close()
+	return closeFunc()
 }
 
 // settled waits until a killed node is closed.

@@ -6,11 +6,20 @@ func durabilityMutants() []mutant {
 	const (
 		host, log, net     = "node/internal/raft", "node/internal/raft/raftlog", "node/internal/raft/raftnet"
 		lostWrite, promise = "an acknowledged write is lost", "a promise is lost"
+		simulator          = "node/nodetest"
 	)
 	return []mutant{{
 		name: "follower-acks-unsynced", pkg: net, testPkg: host, run: "TestHost_PowerCut", check: lostWrite,
 		from: "!c.held.hold(m)",
 		to:   "true",
+	}, {
+		name: "killed-node-acknowledges", pkg: simulator, testPkg: simulator, run: "TestKill_AcknowledgesNoLostWrite", check: lostWrite,
+		from: "d.cur.powerLost = true",
+		to:   "d.cur.powerLost = false",
+	}, {
+		name: "killed-node-grants", pkg: simulator, testPkg: simulator, run: "TestKill_GrantsNoLostToken", check: "a token is repeated",
+		from: "return errPowerLost",
+		to:   "return nil",
 	}, {
 		name: "leader-counts-unsynced", pkg: net, testPkg: host, run: "TestHost_PowerCut", check: lostWrite,
 		from: "return n.held.hold(&m)",

@@ -14,6 +14,10 @@ type Inspector interface {
 	ReplicaInspector
 	OwnerInspector
 	ClientInspector
+
+	// BeginClose is the first step of Close, and does not block. From then on, an error of the disk
+	// does not count as a failure of the node. The caller must call finish, which is the rest of Close.
+	BeginClose() (finish func() error)
 }
 
 // A ReplicaInspector reaches a node's replicas and its database.

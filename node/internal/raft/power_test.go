@@ -2,7 +2,9 @@ package raft
 
 import (
 	"errors"
+	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -157,6 +159,54 @@ func TestHost_PowerCutAfterRemoval(t *testing.T) {
 			t.Error("an acknowledged write is lost")
 		}
 	})
+}
+
+// While a group shrinks to one voter, every write is on the disks of a quorum when it is acknowledged.
+func TestHost_PowerCutWhileShrinking(t *testing.T) {
+	const ms = time.Millisecond
+	for name, delays := range map[string][3]time.Duration{ // the leader, and the followers in the order of removal
+		"SlowLeader":       {20 * ms, ms, ms},
+		"SlowFollowers":    {ms, 20 * ms, 13 * ms},
+		"SlowLastFollower": {7 * ms, ms, 20 * ms},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runSlowGroup(t, 3, func(t *testing.T, g slowGroup) {
+				replicas := []uint64{g.lead, g.lead%3 + 1, (g.lead+1)%3 + 1}
+				for i, r := range replicas {
+					g.disks[r].slow(delays[i])
+				}
+				var writes sync.WaitGroup
+				defer writes.Wait()
+				for i := range 30 {
+					writes.Go(func() {
+						time.Sleep(time.Duration(i) * 6 * ms)
+						g.proposeDurably(fmt.Sprint("write ", i))
+					})
+				}
+				for _, r := range replicas[1:] {
+					step := owner.Step{Kind: owner.Remove, Replica: r}
+					if err := g.hosts[g.lead].Change(t.Context(), 1, g.change(g.lead), step, time.Second); err != nil {
+						t.Errorf("remove replica %d: %v", r, err)
+					}
+				}
+			})
+		})
+	}
+}
+
+// proposeDurably proposes a command to a shrinking group of up to three voters, and checks its copies.
+func (g slowGroup) proposeDurably(command string) {
+	g.propose(command)
+	quorum := len(g.hosts[g.lead].Voters(1))/2 + 1
+	var copies []uint64
+	for r, d := range g.disks {
+		if d.survives(g.t, r, command) {
+			copies = append(copies, r)
+		}
+	}
+	if len(copies) < quorum || !slices.Contains(copies, g.lead) {
+		g.t.Errorf("an acknowledged write is lost: got %q on %v, want %d copies including replica %d", command, copies, quorum, g.lead)
+	}
 }
 
 // A leadership is confirmed without the disk, even while every disk is busy with slow syncs.
