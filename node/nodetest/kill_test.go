@@ -2,6 +2,7 @@ package nodetest
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,6 +54,8 @@ func TestKill_AcknowledgesNoLostWrite(t *testing.T) {
 				killSlowly(t, c, owner, synctest.Wait)
 				if err := <-result; err == nil {
 					t.Error("an acknowledged write is lost: the owner never synced it")
+				} else if !errors.Is(err, node.ErrClosed) {
+					t.Errorf("got %v, want ErrClosed", err)
 				}
 			})
 		})

@@ -188,10 +188,10 @@ func (m *member) crash() (cleanUp func(), err error) {
 	}
 	m.c.silence(addr) // first, so that no peer receives anything more from the node
 	finishClose := inside.BeginClose()
+	m.disk.crash()
 	if paused {
 		m.disk.Resume() // the disk was stalled only because of Pause
 	}
-	m.disk.crash()
 	m.c.net.Resume(addr)
 	return func() {
 		defer close(closing)
