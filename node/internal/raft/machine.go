@@ -156,6 +156,8 @@ func (m *machine) PrepareSnapshot() (any, error) {
 // RecoverFromSnapshot replaces the state.
 func (m *machine) RecoverFromSnapshot(in io.Reader, stop <-chan struct{}) error {
 	if !m.catchUp() {
+		// A running replica would go on to the entries after the snapshot, and panic at the gap.
+		<-m.log.Released()
 		return sm.ErrSnapshotStopped
 	}
 	return m.IOnDiskStateMachine.RecoverFromSnapshot(in, stop)

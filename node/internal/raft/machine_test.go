@@ -14,6 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	pb "github.com/lni/dragonboat/v4/raftpb"
 	sm "github.com/lni/dragonboat/v4/statemachine"
+
+	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
 )
 
 // tallying is a state machine that counts its entries.
@@ -65,6 +67,31 @@ func TestMachine_HeldEntries(t *testing.T) {
 		})
 	}
 }
+
+// A machine that cannot restore a snapshot holds dragonboat's worker until the replicas have stopped.
+func TestMachine_RecoverAfterFailedSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := raftlog.New(raftlog.Config{Guard: failedGuard{}, Fail: func(error) {}})
+		m := newMachine(&tallying{}, Replica{1, 1}, log, new(atomic.Int32))
+		defer m.Close()
+		m.hold(newHeldUpdate([]sm.Entry{{Index: 1}}, 1))
+		result := make(chan error, 1)
+		go func() { result <- m.RecoverFromSnapshot(nil, nil) }()
+		synctest.Wait()
+		if len(result) > 0 {
+			t.Error("the worker continued without the snapshot")
+		}
+		log.Release()
+		if err := <-result; !errors.Is(err, sm.ErrSnapshotStopped) {
+			t.Errorf("got %v, want ErrSnapshotStopped", err)
+		}
+	})
+}
+
+// failedGuard guards a database that has failed.
+type failedGuard struct{ raftlog.Guard }
+
+func (failedGuard) Do(func() error) error { return errors.New("the disk has failed") }
 
 // A sync does not release a sole voter's entries that were written after the sync began.
 func TestHost_SyncAppliesOnlyItsEntries(t *testing.T) {
