@@ -73,7 +73,8 @@ repeat: ## the whole suite RUNS times in a row, about 7 minutes each
 	.ci/repeat $(RUNS)
 
 fuzz: ## each fuzz target for FUZZTIME
-	@set -e; git grep --untracked -oE '^func Fuzz[A-Za-z0-9_]+' -- '*_test.go' | while read -r file name; do \
+	@set -e; targets=$$(git grep --untracked -oE '^func Fuzz[A-Za-z0-9_]+' -- '*_test.go'); \
+	echo "$$targets" | while read -r file name; do \
 		echo "$${file%/*} $$name"; \
 		$(GO) -C "$${file%/*}" test -tags integration -run "^$$name\$$" -fuzz "^$$name\$$" -fuzztime $(FUZZTIME); \
 	done

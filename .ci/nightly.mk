@@ -17,7 +17,7 @@ kinds := \
 	mixed-upgrades mixed-recovery mixed-rest mixed-programs $(releases:%=released-%) \
 	lab $(releases:%=lab-%) $(LASTING:%=lasting-%) virtual virtual-lasting virtual-rest mutants \
 	sick-work sick-disks sick-rest $(scenarios:%=scenario-%) model-walks model-rest deep-rest \
-	race-0 race-1 fuzz newest modules soak deploying kubernetes etcd proxy browser benchmarks
+	race-0 race-1 fuzz newest newest-quick modules soak deploying kubernetes etcd proxy browser benchmarks
 
 .PHONY: list $(kinds)
 
@@ -50,7 +50,8 @@ mixed-rest:
 	$(mixed) node/internal/compat -parallel 4 -skip '$(upgrade_tests)|$(recovery_tests)'
 
 mixed-programs:
-	for dir in $$(git grep -l '^func TestMixed' -- '*_test.go' | xargs dirname | sort -u | grep -vx node/internal/compat); do \
+	dirs=$$(git grep -l '^func TestMixed' -- '*_test.go' | xargs dirname | sort -u | grep -vx node/internal/compat); \
+	for dir in $$dirs; do \
 		$(mixed) $$dir -run ^TestMixed; \
 	done
 
@@ -116,8 +117,11 @@ deep-rest:
 
 # Other builds
 
-race-0 race-1: race-%:
-	.ci/race all $*
+race-0:
+	.ci/race all 0
+
+race-1:
+	.ci/race all 1
 	. .ci/raceflags.sh && .ci/gotest node/fence/sqltest "$${race_flags[@]}" ./...
 
 fuzz:
@@ -125,6 +129,9 @@ fuzz:
 
 newest:
 	.ci/newest-go .ci/gotest . ./...
+
+newest-quick:
+	.ci/newest-go .ci/gotest . -tags= ./...
 
 # The newest releases of some common modules need the newest Go.
 modules:
@@ -148,7 +155,8 @@ etcd:
 	$(need) pg_createcluster postgresql
 	$(need) patroni patroni
 	$(deep) node/etcdapi/conformance
-	$(conda) for name in $$(sed -n 's/^func \(Test\w*\)(t .*/\1/p' node/etcdapi/conformance/nightly/*_test.go); do \
+	$(conda) names=$$(grep -hoP '^func \KTest\w+(?=.t )' node/etcdapi/conformance/nightly/*_test.go); \
+	for name in $$names; do \
 		.ci/gotest node/etcdapi/conformance/nightly -tags nightly -run "^$$name\$$"; \
 	done
 

@@ -49,4 +49,7 @@ jobs:
         if: failure()
         with:
           name: logs-${{ matrix.kind }}
-          path: /tmp/oarlock-nightly.*
+          path: |
+            /tmp/oarlock-nightly.*
+            /tmp/oarlock-chaos-*
+            **/testdata/fuzz/**

@@ -46,10 +46,10 @@ func TestRun_SickNode(t *testing.T) {
 		},
 		"FullDisk": func(f *fleet, sick int) { f.Disk(sick).Low(true) },
 	} {
-		if os.Getenv("OARLOCK_NIGHTLY") == "" && title != "Pauses" && title != "CrashLoop" {
-			continue
-		}
 		t.Run(title, func(t *testing.T) {
+			if os.Getenv("OARLOCK_NIGHTLY") == "" && title != "Pauses" && title != "CrashLoop" {
+				t.Skip("make nightly-deep-rest runs this fault")
+			}
 			const interval = 2 * time.Second
 			withFleet(t, cron.Every(interval), func(t *testing.T, f *fleet) {
 				sick, from := f.AwaitOwner(1), time.Now().Add(time.Minute)
