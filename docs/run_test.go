@@ -46,16 +46,14 @@ func TestMixed_Readme(t *testing.T) {
 	readme := readPages(t)["README.md"]
 	program, commands := blockWith(t, readme, "package main"), blockWith(t, readme, "kill -9")
 	const (
-		before    = "export OARLOCK_URL=127.0.0.1:8401\n" // The default, which must follow the ports.
-		awaitWork = "for i in 1 2 3; do until grep -q price=25 $i.log; do sleep 1; done; done\n"
-		after     = `wait $! || true
+		before = "export OARLOCK_URL=127.0.0.1:8401\n" // The default, which must follow the ports.
+		after  = `wait $! || true
 			quotes() { sed -nE 's/.*customer=([^ ]+) price=25 token=([0-9]+).*/\1 \2/p' "$@"; }
 			read -r customer token < <(quotes 3.log | tail -n 1)
 			continued() { quotes 1.log 2.log | awk -v c="$customer" -v t="$token" '$1 == c && $2 > t'; }
 			until [ -n "$(continued)" ]; do sleep 1; done
 			until [ "$(./app oarlock get "$customer")" = 25 ]; do sleep 1; done`
 	)
-	commands = strings.Replace(commands, "kill -9", awaitWork+"kill -9", 1)
 	runInModule(t, "app", save("main.go", program)+withFreePorts(t, before+commands+after))
 }
 

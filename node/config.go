@@ -103,8 +103,8 @@ type Config struct {
 	// a cluster once that many see each other, every address in Join has been tried (for up to 30
 	// s), and no node knows of an existing cluster.
 	//
-	// Alternatively, set 1 on a single node. Every node with the value 1 bootstraps a separate
-	// cluster.
+	// Alternatively, set 1 on a single node. Several nodes with the value 1 may bootstrap
+	// separate clusters, even if they have seeds.
 	//
 	// A node that has heard of a cluster does not bootstrap another, even if all nodes of that
 	// cluster are gone. It remembers the cluster for an hour after the last node left, for three
