@@ -126,6 +126,12 @@ type Record struct {
 	QuorumDelay uint8
 	// HasWarnings is like HasProblems, for reports that do not affect the cluster's health.
 	HasWarnings bool
+	// FitForShards means that the reason in Unfit does not concern shards. Waiting means that the node's
+	// readiness probe has failed, and has never passed. Release names the release of the node's program.
+	// Peers do not see these fields either if the others fill the record.
+	FitForShards bool
+	Waiting      bool
+	Release      string
 }
 
 // A Member is a node's record together with this node's view of its state.
@@ -158,7 +164,7 @@ func (r Record) validate() error {
 	if err := checkAddr(r.Addr); err != nil {
 		bad("Addr: %w", err)
 	}
-	for _, f := range []struct{ name, value string }{{"Name", r.Name}, {"Addr", r.Addr}, {"Zone", r.Zone}} {
+	for _, f := range []struct{ name, value string }{{"Name", r.Name}, {"Addr", r.Addr}, {"Zone", r.Zone}, {"Release", r.Release}} {
 		if err := checkText(f.value); err != nil {
 			bad("%s: %w", f.name, err)
 		}

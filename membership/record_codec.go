@@ -68,6 +68,10 @@ func encodeRecord(rec versionedRecord) ([]byte, error) {
 		Security:    encodeSecurity(rec.Security, rec.clusterNameTag),
 		Revision:    rec.revision,
 		Phase:       memberpb.Phase_PHASE_UP,
+
+		FitForShards: rec.FitForShards,
+		Waiting:      rec.Waiting,
+		Release:      rec.Release,
 	}
 	if rec.Cluster != "" {
 		u, _ := parseUUID(rec.Cluster) // validated above
@@ -80,8 +84,11 @@ func encodeRecord(rec versionedRecord) ([]byte, error) {
 		m.Phase = memberpb.Phase_PHASE_LEAVING
 	}
 	if proto.Size(m) > MaxRecord {
+		m.Release = ""
+	}
+	if proto.Size(m) > MaxRecord {
 		m.Unfit, m.HasProblems, m.Delay, m.QuorumDelay = 0, false, 0, 0
-		m.HasWarnings = false
+		m.HasWarnings, m.FitForShards, m.Waiting = false, false, false
 	}
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {
@@ -145,6 +152,10 @@ func decodeRecord(b []byte) (versionedRecord, error) {
 			Weight:      m.GetWeight(),
 			Shards:      m.GetShards(),
 			Replicas:    m.GetReplicas(),
+
+			FitForShards: m.GetFitForShards(),
+			Waiting:      m.GetWaiting(),
+			Release:      m.GetRelease(),
 		},
 		revision: m.GetRevision(),
 		leaving:  m.GetPhase() == memberpb.Phase_PHASE_LEAVING,

@@ -246,6 +246,11 @@ type Config struct {
 	// work on its peers. /readyz and /startupz then do not wait for a run to work either. The node still
 	// reports its runs to its peers and to [Node.Health]. See [UnfitWork].
 	IgnoreFailingWork bool
+	// Release names the version of the program and its settings, in at most 64 printable bytes. If all ready
+	// peers have the same name, this process is a restart, and its probes do not wait for a run to work. A
+	// changed secret or setting is thus checked only if the name changes too. If Release is empty, every new
+	// process waits. See docs/failing-work.md.
+	Release string
 	// MaxFormat holds the cluster at this format version, so that an upgrade can be rolled back.
 	// Zero means no limit: the cluster moves to a newer format once every node with replicas supports
 	// it. A format after 6 first waits for 72 hours, which include the time under this setting; see
@@ -301,6 +306,7 @@ func (c Config) settings(ceilings timing.Timeouts) base.Config {
 		NoReplicas:        c.NoReplicas,
 		MaxMoves:          c.MaxMoves,
 		IgnoreFailingWork: c.IgnoreFailingWork,
+		Release:           c.Release,
 		History:           c.History,
 		HistoryBytes:      c.HistoryBytes,
 		MaxFormat:         c.MaxFormat,

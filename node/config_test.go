@@ -40,6 +40,7 @@ func badConfigs() []badConfig {
 		{"Name", func(c *Config) { c.Name = long }, `"` + long + `"`, "1 to 64 printable bytes"},
 		{"Name", func(c *Config) { c.Name = "a\nb" }, `"a\nb"`, "printable"},
 		{"Name", func(c *Config) { c.Name = "a\xffb" }, `"a\xffb"`, "printable"},
+		{"Release", func(c *Config) { c.Release = long }, `"` + long + `"`, "at most 64 printable bytes"},
 		{"Zone", func(c *Config) { c.Zone = long }, `"` + long + `"`, "at most 64 printable bytes"},
 		{"Zone", func(c *Config) { c.Zone = "\x00" }, `"\x00"`, "printable"},
 		{"Dir", func(c *Config) { c.Dir = "" }, `""`, "use a directory"},

@@ -21,8 +21,9 @@ const (
 	UnfitFullDisk UnfitReason = "full_disk"
 	UnfitBusy     UnfitReason = "busy"
 	// UnfitWork means that most keys of a task set, or most callbacks of a pool or of [Node.Own], kept
-	// failing on the node and then worked on its peers. The node is fit again after a successful trial of
-	// one key, partition or shard. See [Config.IgnoreFailingWork] and docs/failing-work.md.
+	// failing on the node and then worked on its peers. Only that set's keys, its pool or the shards
+	// leave the node. The node is fit again after a successful trial of one key, partition or shard, or if
+	// the move harms its peers. See [Config.IgnoreFailingWork] and docs/failing-work.md.
 	UnfitWork UnfitReason = "work"
 )
 

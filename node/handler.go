@@ -49,8 +49,9 @@ import (
 //
 // /readyz and /startupz wait until one run of each task set, of each pool and of [Node.Own] has lasted
 // about 10 s or returned nil, so that the rollout of a broken release halts. They do not wait if the
-// process has had no such work and is due none, or if no peer has working runs. Once a probe has passed,
-// failing work never fails it again. See [Config.IgnoreFailingWork].
+// process has had no such work and is due none, if no peer has working runs, or if all ready peers have
+// its [Config.Release]. The wait ends after 30 s with a quorum but no ready peer. Once a probe has
+// passed, failing work never fails it again. See [Config.IgnoreFailingWork].
 //
 // A request to /startupz blocks for up to 10 s. It waits until every shard has an owner that all
 // running voters follow or, after the node has run for 5 min, until any shard has an owner.
@@ -119,6 +120,15 @@ func writeProbeResult(w http.ResponseWriter, err error) {
 
 // checkReady is the /readyz probe.
 func (n *Node) checkReady(ctx context.Context) error {
+	if err := n.checkServing(ctx); err != nil {
+		n.net.fitness.Work.NoteUnready()
+		return err
+	}
+	return n.net.fitness.Work.CheckGate(ctx, work.Ready)
+}
+
+// checkServing is the part of /readyz that does not depend on the user's work.
+func (n *Node) checkServing(ctx context.Context) error {
 	if n.stopping() && n.rt.Ctx.Err() == nil {
 		return errors.New("the node is shutting down")
 	}
@@ -133,10 +143,7 @@ func (n *Node) checkReady(ctx context.Context) error {
 	if err := n.lag.Check(); err != nil {
 		return err
 	}
-	if err := n.checkNewcomer(ctx); err != nil {
-		return err
-	}
-	return n.net.fitness.Work.CheckGate(ctx, work.Ready)
+	return n.checkNewcomer(ctx)
 }
 
 // caughtUp returns nil once the node belongs to a cluster and every local replica has caught up

@@ -146,6 +146,7 @@ func (n *Node) startClusterTasks(cl *cluster) {
 	cl.shards.Run()
 	n.start(cl.renewer.Run)
 	n.start(n.net.fitness.Run)
+	n.start(func(ctx context.Context) { n.net.fitness.Work.Run(ctx, n.reachesAnyOwner) })
 	n.start(func(ctx context.Context) {
 		cl.balancer.Run(ctx, func(ctx context.Context) {
 			cl.WarnForeign()

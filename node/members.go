@@ -40,6 +40,8 @@ type Member struct {
 	Draining bool `json:"draining,omitempty"`
 	// Unfit says why the node is unfit for work. It is empty if the node is fit.
 	Unfit UnfitReason `json:"unfit,omitempty"`
+	// Release is the node's [Config.Release].
+	Release string `json:"release,omitempty"`
 }
 
 // Members yields the nodes that this node knows of, including itself, sorted by ID.
@@ -86,6 +88,7 @@ func (n *Node) member(m membership.Member) Member {
 		Security: SecurityPhase(m.Security.String()),
 		Agreed:   n.inShardMap(m.ID),
 		Draining: m.Drains,
+		Release:  m.Release,
 		Unfit:    unfitReason(fitness.Of(m)),
 	}
 }

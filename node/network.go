@@ -109,6 +109,8 @@ func (n *Node) openGossip(probeTimeout time.Duration) (err error) {
 		Name:        n.cfg.Name,
 		Addr:        n.net.transport.Addr(),
 		Zone:        n.cfg.Zone,
+		Release:     n.cfg.Release,
+		Waiting:     n.net.fitness.Work.StartsWaiting(),
 		Tags:        n.cfg.Tags,
 		Incarnation: n.rt.ID.Incarnation,
 		Nonce:       n.peers.Nonce(),

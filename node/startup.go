@@ -41,10 +41,11 @@ func (n *Node) CheckStartup(ctx context.Context) error {
 	} else {
 		err = n.reachesAnyOwner(ctx)
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		err = n.checkReplicated(ctx, preserved)
 	}
-	if err := n.checkReplicated(ctx, preserved); err != nil {
+	if err != nil {
+		n.net.fitness.Work.NoteUnready()
 		return err
 	}
 	return n.net.fitness.Work.CheckGate(ctx, work.Startup)

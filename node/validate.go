@@ -55,6 +55,9 @@ func (c Config) validateNames(p *configErrors) {
 	if c.Name == "" || len(c.Name) > maxName || !printable(c.Name) {
 		p.add("Name", strconv.Quote(c.Name), fmt.Sprintf("use 1 to %d printable bytes", maxName))
 	}
+	if len(c.Release) > maxName || !printable(c.Release) {
+		p.add("Release", strconv.Quote(c.Release), fmt.Sprintf("use at most %d printable bytes", maxName))
+	}
 	if len(c.Zone) > maxName || !printable(c.Zone) {
 		p.add("Zone", strconv.Quote(c.Zone), fmt.Sprintf("use at most %d printable bytes", maxName))
 	}
@@ -73,6 +76,11 @@ func (c Config) validateTags(p *configErrors) {
 	}
 	addr := max(len(c.Bind), len(c.Advertise)) + len(":65535")
 	text := len(c.Name) + len(c.Zone) + addr
+	included := "name, zone and address"
+	if c.Release != "" {
+		text += tagOverheadBytes + len(c.Release)
+		included = "name, zone, release and address"
+	}
 	for k, v := range c.Tags {
 		if k == "" || !printable(k) || !printable(v) {
 			p.add("Tags", strconv.Quote(k)+": "+strconv.Quote(v), "use a non-empty key and printable text")
@@ -83,7 +91,7 @@ func (c Config) validateTags(p *configErrors) {
 		text += tagOverheadBytes + len(k) + len(v)
 	}
 	if len(c.Tags) > 0 && text > maxRecordText {
-		p.add("Tags", fmt.Sprintf("(%d bytes with name, zone and address)", text), fmt.Sprintf("use at most %d in total", maxRecordText))
+		p.add("Tags", fmt.Sprintf("(%d bytes with %s)", text, included), fmt.Sprintf("use at most %d in total", maxRecordText))
 	}
 }
 

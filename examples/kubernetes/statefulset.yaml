@@ -60,6 +60,9 @@ spec:
             # From version 1.35 on, Kubernetes copies this label from the pod's machine.
             - name: OARLOCK_ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+            # Only a pod of a new template waits for its work to succeed before it is ready.
+            - name: OARLOCK_RELEASE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['controller-revision-hash']"}}
             # This ConfigMap exists only while the cluster is being created.
             - name: OARLOCK_BOOTSTRAP
               valueFrom: {configMapKeyRef: {name: app-bootstrap, key: nodes, optional: true}}

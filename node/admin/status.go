@@ -78,6 +78,7 @@ type Member struct {
 	Removed    bool              `json:"removed,omitempty"`
 	Disk       string            `json:"disk,omitempty"`  // low, stalled or empty
 	Unfit      node.UnfitReason  `json:"unfit,omitempty"` // empty if the node is fit for work
+	Release    string            `json:"release,omitempty"`
 	Security   string            `json:"security,omitempty"`
 	Format     uint32            `json:"format"`
 	// Owned and Replicas include the system shard.
@@ -203,6 +204,7 @@ func membersOf(h node.Health) []Member {
 			ID: m.ID, Name: m.Label(), Addr: m.Addr, Zone: m.Zone, Tags: m.Tags, State: m.State.String(),
 			Up: m.Up, Draining: m.Draining, NoReplicas: m.NoReplicas, Removed: m.Removed, Unfit: m.Unfit,
 			Security: string(m.Security), Format: m.Format, Owned: m.Owned, Replicas: m.Replicas, Lagging: m.Lagging,
+			Release: m.Release,
 		}
 		if m.DiskStalled {
 			member.Disk = "stalled"

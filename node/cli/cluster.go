@@ -18,7 +18,7 @@ func (a *app) membersCommand() *cobra.Command {
 		return r.result(members, func() {
 			t := r.out.table("NODE STATE ADDRESS ZONE OWNS REPLICAS SECURITY FORMAT ID TAGS NOTES")
 			for _, m := range members {
-				t.row(memberName(m), m.State, m.Addr, m.Zone, m.Owned, m.Replicas, m.Security, orNone(m.Format), m.ID, tags(m.Tags), join(memberNotes(m)))
+				t.row(memberName(m), m.State, m.Addr, m.Zone, m.Owned, m.Replicas, m.Security, orNone(m.Format), m.ID, tags(m.Tags), notesColumn(m))
 			}
 			t.flush()
 		})
@@ -26,6 +26,15 @@ func (a *app) membersCommand() *cobra.Command {
 }
 
 func memberName(m admin.Member) string { return cmp.Or(m.Name, m.ID) }
+
+// notesColumn adds the release, which needs no attention, to a member's notes.
+func notesColumn(m admin.Member) safe {
+	notes := memberNotes(m)
+	if m.Release != "" {
+		notes = append(notes, "release "+m.Release)
+	}
+	return join(notes)
+}
 
 func memberNotes(m admin.Member) (notes []string) {
 	switch {

@@ -137,6 +137,7 @@ func TestOutput_LargeCluster(t *testing.T) {
 		plan.Items = append(plan.Items, admin.Move{Shard: i + 1, From: []string{"a"}, To: []string{"b", "c"}[i%2:], Why: "drain"})
 	}
 	status.Members[500].Unfit = node.UnfitSlowDisk
+	status.Members[500].Release = "v2"
 	s := answering(t, map[string]any{"status": status, "plan": plan})
 	s.Start()
 	for command, want := range map[string]string{"status": "\nnode-400 ", "plan": "\nplanned  256 "} {
@@ -145,7 +146,7 @@ func TestOutput_LargeCluster(t *testing.T) {
 			t.Errorf("%s: want a short text with %q, got:\n%s", command, want, out)
 		}
 	}
-	if out, _ := execute(t, s.URL, "status"); !regexp.MustCompile(`node-500 .* unfit: its disk is slow`).MatchString(out) {
+	if out, _ := execute(t, s.URL, "status"); !regexp.MustCompile(`node-500 .* unfit: its disk is slow, release v2`).MatchString(out) {
 		t.Errorf("want the unfit node with its reason, got:\n%s", out)
 	}
 }

@@ -104,7 +104,7 @@ func (s *stream) status(st admin.Status) {
 	}
 	t := s.table("NODE STATE ADDRESS ZONE OWNS REPLICAS NOTES")
 	for _, m := range members[:min(len(members), maxStatusMembers)] {
-		t.row(memberName(m), m.State, m.Addr, m.Zone, m.Owned, m.Replicas, join(memberNotes(m)))
+		t.row(memberName(m), m.State, m.Addr, m.Zone, m.Owned, m.Replicas, notesColumn(m))
 	}
 	t.flush()
 	if more := len(members) - maxStatusMembers; more > 0 {

@@ -31,7 +31,7 @@ func (r *runner) attempt(ctx context.Context, now time.Time, wasFit bool) error 
 	)
 	name := r.store.jobName()
 	_, err := r.store.shard.RunOnce(ctx, name, nil, func(held context.Context, run *node.Run) ([]byte, error) {
-		if wasFit && r.clocks.node.Unfit() != "" {
+		if wasFit && !fitForRuns(r.clocks.node.Unfit()) {
 			return nil, errRelease
 		}
 		var err error

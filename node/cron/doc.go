@@ -17,7 +17,8 @@
 // a due time, and may still be running in a paused process when the next attempt starts. Send
 // [Job.Token] with every write, and record each effect under a unique key.
 //
-// A node that is unfit (see node.Node.Unfit) leaves runs to fit callers, if there are any.
+// A node that is unfit (see node.Node.Unfit) leaves runs to fit callers, if there are any. The reason
+// node.UnfitWork does not count.
 //
 // # Clocks
 //

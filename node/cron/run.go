@@ -224,7 +224,7 @@ func (r *runner) runDue(ctx context.Context, snap snapshot) (time.Duration, erro
 		r.clocks.warnIfAhead(due)
 		return min(idle, max(due.Sub(agreed), retryDelay/10)), nil
 	}
-	fit := r.clocks.node.Unfit() == "" && !bridge.Stopping(r.clocks.node)
+	fit := fitForRuns(r.clocks.node.Unfit()) && !bridge.Stopping(r.clocks.node)
 	if r.awaitsVerdict(snap) || !fit && r.standby.leaves(r.clocks.node, snap, r.line.description) {
 		return min(idle, retryDelay), nil
 	}

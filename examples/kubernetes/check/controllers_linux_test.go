@@ -121,6 +121,9 @@ func (s *service) deploy(t *testing.T) {
 	s.awaitPods(t, 3)
 	s.kubectl(t, "delete configmap app-bootstrap")
 	members := s.oarlock(t, "members", "--json")
+	if got := bytes.Count(members, []byte(`"release"`)); got != 3 {
+		t.Errorf("got %d members with a release, want 3:\n%s", got, members)
+	}
 	for _, zone := range []string{"zone-0", "zone-1", "zone-2"} {
 		if !bytes.Contains(members, []byte(zone)) {
 			t.Errorf("got no member in %s:\n%s", zone, members)

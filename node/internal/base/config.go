@@ -35,6 +35,7 @@ type Config struct {
 	Guest string
 
 	IgnoreFailingWork bool
+	Release           string
 
 	Bootstrap       int
 	TokensFromClock bool

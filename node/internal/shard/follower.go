@@ -9,7 +9,6 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/assign"
-	"github.com/oarlock/oarlock/node/internal/cluster/fitness"
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -88,7 +87,7 @@ func (local *Local) Follow(ctx context.Context, q *wire.FollowRequest) *wire.Fol
 		return &wire.FollowReply{Outcome: wire.Outcome_NOT_OWNER}
 	}
 	// Unsteady includes unfitness, because owners of earlier releases do not read that from gossip.
-	unsteady := local.flapping.recent(rep.now(), local.rt.Timing()) || local.fitness.Verdict() != fitness.Fit
+	unsteady := local.flapping.recent(rep.now(), local.rt.Timing()) || local.fitness.UnfitForShards()
 	stopping := local.yielding.Load() // The replica still votes, but is the last choice as an owner.
 	busy := local.workers.Runs(local)
 	if r := local.Restriction(); r.Trial.Has(local.ID) {

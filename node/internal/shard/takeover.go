@@ -246,7 +246,7 @@ func (rep *Replica) transferTargets(why error) []*wire.Replica {
 		case !peer.Willing(m):
 		case rep.peers.Available(m):
 			staying = append(staying, r)
-			if fitness.Of(m) == fitness.Fit {
+			if !fitness.UnfitForShards(m) {
 				fit = append(fit, r)
 			}
 		case !errors.Is(why, errHandingOver):

@@ -33,7 +33,7 @@ type Restriction struct {
 	// A closed node gives up the units in Refused, or all units if it is Unfit.
 	Unfit   bool  `json:"unfit,omitempty"`
 	Refused Units `json:"refused,omitempty"`
-	// Trial has the units that the node should get nevertheless.
+	// Trial has the units that the node should get nevertheless, for a trial or to undo a move.
 	Trial Units `json:"trial,omitempty"`
 }
 
@@ -50,6 +50,9 @@ func (r Restriction) Refuses(unit uint64) bool { return r.Unfit || r.Refused.Has
 
 // Rank refines the node's tier, so that a closed node comes after the other nodes of that tier.
 func (r Restriction) Rank(tier int) int {
+	if r.Unfit {
+		tier = max(tier, TierUnfit)
+	}
 	if r.Closed {
 		return 2*tier + 1
 	}

@@ -17,7 +17,7 @@ func (b *Balancer) Successor(local *shard.Local) uint64 {
 		id := r.GetNode()
 		switch m, _ := b.peers.Gossip.Member(id); {
 		case id == b.rt.ID.Node:
-		case b.peers.Stays(id) && fitness.Of(m) != fitness.Fit:
+		case b.peers.Stays(id) && fitness.UnfitForShards(m):
 			unfit = append(unfit, b.candidateOf(local, id))
 		case b.peers.Stays(id):
 			candidates = append(candidates, b.candidateOf(local, id))
@@ -100,7 +100,7 @@ func chooseOwner(candidates []candidate, self string) string {
 // ownCandidate describes this node as a candidate for a shard that it owns.
 func (b *Balancer) ownCandidate(local *shard.Local) candidate {
 	runs, _ := b.workers.Room()
-	s := candidate{node: b.rt.ID.Node, runsOwn: runs && local.ID != 0, freeSlots: math.MaxInt, unfit: b.fitness.Verdict() != fitness.Fit}
+	s := candidate{node: b.rt.ID.Node, runsOwn: runs && local.ID != 0, freeSlots: math.MaxInt, unfit: b.fitness.UnfitForShards()}
 	s.unfit = s.unfit || local.Restriction().Refuses(local.ID)
 	if b.workers.Waits(local) {
 		s.freeSlots = 0
@@ -111,7 +111,7 @@ func (b *Balancer) ownCandidate(local *shard.Local) candidate {
 // candidateOf describes another node as a candidate for a shard, according to gossip.
 func (b *Balancer) candidateOf(local *shard.Local, node string) candidate {
 	m, _ := b.peers.Gossip.Member(node)
-	s := candidate{node: node, unfit: fitness.Of(m) != fitness.Fit}
+	s := candidate{node: node, unfit: fitness.UnfitForShards(m)}
 	if m.Runs && local.ID != 0 {
 		s.runsOwn, s.freeSlots = true, m.Room
 		if s.freeSlots < 0 {

@@ -37,6 +37,7 @@ type Monitor struct {
 	pace         *pace.Monitor
 	pingInterval time.Duration // of gossip
 	verdict      atomic.Uint32
+	fitForShards atomic.Bool // see membership.Record
 
 	mu         sync.Mutex // guards the fields below
 	judge      judge
@@ -68,6 +69,9 @@ func (m *Monitor) probeStretch() int {
 
 // Verdict returns why this node is unfit, or Fit.
 func (m *Monitor) Verdict() Reason { return Reason(m.verdict.Load()) }
+
+// UnfitForShards reports whether shards should avoid this node.
+func (m *Monitor) UnfitForShards() bool { return m.Verdict().concernsShards(m.fitForShards.Load()) }
 
 // Pinged records that a peer has answered gossip. The limit is well below that of a symptom, so
 // that peers that are nearly as slow as this node measure their links too.
@@ -171,12 +175,14 @@ func (m *Monitor) publish(now time.Time) {
 	if verdict == Fit && m.Work.Unfit() {
 		verdict = Work
 	}
-	if verdict == m.Verdict() {
+	fitForShards := verdict == Work && !m.Work.Restriction(work.Shards).Unfit
+	if verdict == m.Verdict() && fitForShards == m.fitForShards.Load() {
 		return
 	}
-	if err := m.peers.Gossip.Update(func(r *membership.Record) { r.Unfit = uint8(verdict) }); err != nil {
+	if err := m.peers.Gossip.Update(func(r *membership.Record) { r.Unfit, r.FitForShards = uint8(verdict), fitForShards }); err != nil {
 		m.rt.Log.Debug("cannot announce the node's fitness by gossip", "err", err)
 		return
 	}
+	m.fitForShards.Store(fitForShards)
 	m.verdict.Store(uint32(verdict))
 }

@@ -33,5 +33,12 @@ func Of(m membership.Member) Reason {
 	return Reason(m.Unfit)
 }
 
+// UnfitForShards reports whether shards and their replicas should avoid a member.
+func UnfitForShards(m membership.Member) bool { return Of(m).concernsShards(m.FitForShards) }
+
+func (r Reason) concernsShards(workIsElsewhere bool) bool {
+	return r != Fit && (r != Work || !workIsElsewhere)
+}
+
 // Slow reports whether the node's own timeouts, and so its view of its peers, are unreliable.
 func (r Reason) Slow() bool { return r >= Pauses && r <= Leases || r == Busy }

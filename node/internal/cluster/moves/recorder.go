@@ -9,6 +9,7 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 )
@@ -150,6 +151,8 @@ func (r *Recorder) HandOverCause(failing bool) Cause {
 		return Shutdown
 	case failing && !self.Drains:
 		return Unfit
+	case fitness.Of(self) == fitness.Work && !self.Drains: // The work fails in another placement.
+		return Balance
 	}
 	return handOverCause(self)
 }

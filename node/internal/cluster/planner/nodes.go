@@ -40,7 +40,7 @@ func (p *Planner) knownNodes(m *topology.Map, used, votes map[string]bool) (all 
 		case x.Drains || ineligible:
 			state = place.Leaving
 		}
-		all[x.ID] = place.Node{ID: x.ID, Zone: x.Zone, Weight: max(int(x.Weight), 1), State: state, New: x.Shaky, Unfit: fitness.Of(x) != fitness.Fit, NoRoom: x.Low}
+		all[x.ID] = place.Node{ID: x.ID, Zone: x.Zone, Weight: max(int(x.Weight), 1), State: state, New: x.Shaky, Unfit: fitness.UnfitForShards(x), NoRoom: x.Low}
 	}
 	for id, x := range all {
 		if m.Removed[id] && !alive[id] {

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"sync"
 	"sync/atomic"
 
@@ -20,6 +22,7 @@ type worker struct {
 
 	features features
 	soak     soak
+	database database
 }
 
 type lockID struct {
@@ -65,6 +68,12 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 		return w.features.do(ctx, n, q)
 	case "run-tasks", "fail-tasks", "put-task":
 		return r, tasks(ctx, n, q)
+	case "limit-tasks":
+		return w.database.setLimit(ctx, n, q)
+	case "readyz":
+		answer := httptest.NewRecorder()
+		n.Handler().ServeHTTP(answer, httptest.NewRequestWithContext(ctx, http.MethodGet, "/readyz", nil))
+		return protocol.Reply{Number: uint64(answer.Code)}, nil
 	case "pause-task", "resume-task", "plan-recovery", "recover", "base", "admin":
 		return control(ctx, n, q)
 	case "open-soak", "call", "pay", "discover", "observe", "usage":

@@ -13,3 +13,9 @@ import (
 func tasks(_ context.Context, _ *node.Node, q protocol.Request) error {
 	return fmt.Errorf("releases before 0.5.0 have no operation %q", q.Op)
 }
+
+type database struct{}
+
+func (*database) setLimit(ctx context.Context, n *node.Node, q protocol.Request) (protocol.Reply, error) {
+	return protocol.Reply{}, tasks(ctx, n, q)
+}

@@ -91,7 +91,7 @@ func TestFailingWork_Variants(t *testing.T) {
 	}
 }
 
-// If only new runs fail, the failing keys move once and no working key is stopped, not even on their node.
+// If only new runs fail, the failing keys move and come back. No working key is stopped, not even on their node.
 func TestFailingWork_RotatedPassword(t *testing.T) {
 	t.Parallel()
 	for _, p := range placementsToRun(allPlacements(), onShards, perKeyClients, ownPartitions) {
@@ -105,8 +105,9 @@ func TestFailingWork_RotatedPassword(t *testing.T) {
 				}
 				r.setFault(brokenEverywhere)
 				r.disconnect(badKeys(lost...))
-				r.wantCalm(30*time.Second, len(lost))
-				r.wantCalm(time.Minute, 0)
+				r.wantCalm(35*time.Second, 2*len(lost))
+				r.wantCalm(35*time.Second, 0)
+				r.wantCalm(time.Minute, 2*len(lost))
 				r.wantAllReady()
 				r.setFault(brokenOn())
 				r.within(2*time.Minute, "the node works again", func() bool { return r.allWork() && len(r.workingOn(first)) > 0 })
@@ -115,18 +116,17 @@ func TestFailingWork_RotatedPassword(t *testing.T) {
 	}
 }
 
-// A password that is rotated while a node is unfit costs one trial, and no more.
-func TestFailingWork_RotationEndsTrials(t *testing.T) {
+// A password that is rotated while a node is unfit stops no more keys than the node gave.
+func TestFailingWork_RotationDuringTrials(t *testing.T) {
 	inPlacements(t, allPlacements(), ownPartitions, func(t *testing.T, r *workRig) {
 		r.warmUp()
+		share := len(r.workingOn(1))
 		r.inflict(brokenOn(1))
 		r.awaitUnfit(1)
 		r.setFault(brokenEverywhere)
-		time.Sleep(time.Minute)
-		r.takeCounts()
-		time.Sleep(2 * time.Minute)
-		if moves, stops := r.takeCounts(); moves+stops > 0 {
-			t.Errorf("got %d moves and %d stops, want none", moves, stops)
+		time.Sleep(time.Duration(harness.Scale(4, 25)) * time.Minute)
+		if down := r.keys - len(r.workingOn(r.workers...)); down > share {
+			t.Errorf("%d keys are down, want at most the node's %d", down, share)
 		}
 	})
 }
@@ -212,7 +212,7 @@ func TestFailingWork_KeysThatDoNotRun(t *testing.T) {
 	})
 }
 
-// In a set with fewer keys than nodes, a bad key moves at most once and halts no rollout.
+// In a set with fewer keys than nodes, a bad key moves rarely and halts no rollout.
 func TestFailingWork_SmallSet(t *testing.T) {
 	inPlacements(t, allPlacements(), perKeyClients, func(_ *testing.T, r *workRig) {
 		if r.placement != ownShards {
@@ -225,7 +225,7 @@ func TestFailingWork_SmallSet(t *testing.T) {
 		}
 		fault := badKeys(r.workingOn(r.workers[alone])[0])
 		r.inflict(fault)
-		r.wantCalm(2*time.Minute, 1)
+		r.wantCalm(2*time.Minute, 4)
 		r.wantAllReady()
 		for _, i := range r.workers {
 			r.replace(i, 0, fault)
@@ -233,7 +233,7 @@ func TestFailingWork_SmallSet(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		r.takeCounts()
-		r.wantCalm(time.Minute, 0)
+		r.wantCalm(time.Minute, 2)
 	})
 }
 

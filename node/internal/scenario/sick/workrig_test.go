@@ -23,7 +23,9 @@ import (
 )
 
 var (
-	errPassword = errors.New("wrong password hunter2")
+	errPassword     = errors.New("wrong password hunter2")
+	errNoConnection = errors.New("too many connections")
+	errCooldown     = errors.New("the slot is still in use")
 	// errFinish makes a run of a workRig return nil.
 	errFinish = errors.New("finish")
 )
@@ -69,7 +71,7 @@ func badKeys(keys ...string) workFault {
 	}
 }
 
-// A workRig runs one set on four workers, and records where its keys work.
+// A workRig runs one set on its workers, by default four, and records where its keys work.
 type workRig struct {
 	*nodetest.Cluster
 	t         *testing.T
@@ -78,6 +80,7 @@ type workRig struct {
 	keys      int
 	opts      task.Options
 	sets      map[int]*task.Set[int]
+	pools     map[int]*pool.Pool
 	// beside adds a second set, or a second callback, that always works.
 	beside bool
 
@@ -86,8 +89,17 @@ type workRig struct {
 	timeout time.Duration  // before a run fails
 	holder  map[string]int // of each key's latest run
 	working map[string]context.CancelCauseFunc
+	limits  workLimits
+	stopped map[string]time.Time // when each key last stopped working
 	moves   int
 	stops   int // of runs that worked
+}
+
+// workLimits are the limits of the database that a workRig's runs connect to.
+type workLimits struct {
+	capacity  int           // connections of each process, or 0 for any number
+	collapses bool          // an attempt beyond the capacity fails all runs of the process
+	cooldown  time.Duration // for which a key cannot reconnect after a stop
 }
 
 // placementsToRun returns all placements in the nightly run, and otherwise the usual placements.
@@ -109,10 +121,15 @@ func newWorkRig(p workPlacement) *workRig {
 	return &workRig{
 		placement: p, workers: []int{0, 1, 2, 3}, keys: 24, sets: map[int]*task.Set[int]{},
 		fault: brokenOn(), holder: map[string]int{}, working: map[string]context.CancelCauseFunc{},
+		stopped: map[string]time.Time{}, pools: map[int]*pool.Pool{},
 	}
 }
 
 func withWorkRig(t *testing.T, p workPlacement, change func(*node.Config), test func(*testing.T, *workRig)) {
+	withWorkers(t, p, 4, change, test)
+}
+
+func withWorkers(t *testing.T, p workPlacement, count int, change func(*node.Config), test func(*testing.T, *workRig)) {
 	r := newWorkRig(p)
 	o := &nodetest.Options{Shards: 1, Config: func(_ int, c *node.Config) {
 		if c.NoReplicas {
@@ -122,16 +139,21 @@ func withWorkRig(t *testing.T, p workPlacement, change func(*node.Config), test 
 			change(c)
 		}
 	}}
+	first := 0
 	switch p {
 	case onShards:
-		o.Shards = 4
+		o.Shards = count
 	case ownShards:
-		o.Shards, r.keys = 4, 4
+		o.Shards, r.keys = count, count
 	case perKeyClients, ownPartitions:
-		o.NoReplicas, r.workers = 4, []int{1, 2, 3, 4}
+		o.NoReplicas, first = count, 1
 	case inPool, perKey:
 	}
-	harness.Run(t, r.workers[3]+1, o, func(t *testing.T, c *nodetest.Cluster) {
+	r.workers = nil
+	for i := range count {
+		r.workers = append(r.workers, first+i)
+	}
+	harness.Run(t, first+count, o, func(t *testing.T, c *nodetest.Cluster) {
 		r.Cluster, r.t = c, t
 		test(t, r)
 	})
@@ -173,7 +195,7 @@ func (r *workRig) start(i int) {
 	if partitions := map[workPlacement]int{inPool: 8, ownPartitions: r.keys}[r.placement]; partitions > 0 {
 		p, err := pool.Open(ctx, n, "tenants", partitions)
 		r.must(err)
-		opts.Pool = p
+		opts.Pool, r.pools[i] = p, p
 	}
 	switch r.placement {
 	case ownShards:
@@ -216,6 +238,9 @@ func (r *workRig) run(ctx context.Context, i int, key string) error {
 	r.holder[key] = i
 	err, timeout := r.fault(i, key), r.timeout
 	if err == nil {
+		err = r.checkLimitsLocked(i, key)
+	}
+	if err == nil {
 		r.working[key] = disconnect
 	}
 	r.mu.Unlock()
@@ -230,10 +255,52 @@ func (r *workRig) run(ctx context.Context, i int, key string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.working, key)
+	r.stopped[key] = time.Now()
 	if ctx.Err() != nil {
 		r.stops++
 	}
 	return context.Cause(connected)
+}
+
+func (r *workRig) checkLimitsLocked(i int, key string) error {
+	if time.Since(r.stopped[key]) < r.limits.cooldown {
+		return errCooldown
+	}
+	connected := r.workingOnLocked(i)
+	if r.limits.capacity == 0 || len(connected) < r.limits.capacity {
+		return nil
+	}
+	if r.limits.collapses {
+		for _, other := range connected {
+			r.working[other](errNoConnection)
+		}
+	}
+	return errNoConnection
+}
+
+func (r *workRig) setLimits(l workLimits) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.limits = l
+}
+
+// addWorker starts a further worker.
+func (r *workRig) addWorker() int {
+	i := r.Add(func(c *node.Config) {
+		if r.placement == perKeyClients || r.placement == ownPartitions {
+			c.NoReplicas, c.Dir = true, ""
+		}
+	})
+	r.workers = append(r.workers, i)
+	r.start(i)
+	return i
+}
+
+// crash kills a worker, and starts it again.
+func (r *workRig) crash(i int) {
+	r.Kill(i)
+	r.Restart(i)
+	r.start(i)
 }
 
 // setFault changes the results of new runs.
@@ -261,9 +328,13 @@ func (r *workRig) inflict(f workFault) {
 }
 
 // workingOn returns the keys that work on the given nodes.
-func (r *workRig) workingOn(nodes ...int) (keys []string) {
+func (r *workRig) workingOn(nodes ...int) []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	return r.workingOnLocked(nodes...)
+}
+
+func (r *workRig) workingOnLocked(nodes ...int) (keys []string) {
 	for key := range r.working {
 		if slices.Contains(nodes, r.holder[key]) {
 			keys = append(keys, key)

@@ -38,6 +38,7 @@ func NewFlags() *Flags {
 	f.StringVar(&c.Bind, "bind", "", "`HOST:PORT` of the cluster port, for TCP and UDP")
 	f.StringVar(&c.Advertise, "advertise", "", "`HOST:PORT` at which peers reach this node (default the address that leads to --join)")
 	f.StringVar(&c.Zone, "zone", "", "the node's failure `DOMAIN`")
+	f.StringVar(&c.Release, "release", "", "`NAME` of this version of the program and its settings; the probes do not wait for work if all ready peers have the same name")
 	c.Tags = map[string]string{}
 	f.Var(settings.TagsFlag(c.Tags), "tags", "`KEY=VALUE` pairs, separated by commas")
 	f.IntVar(&c.Bootstrap, "bootstrap", 0, "create a cluster when `N` nodes with this flag have met")

@@ -171,6 +171,7 @@ func (i *Instance) ServeReady(w http.ResponseWriter, r *http.Request) {
 	case i.Stopping():
 		http.Error(w, "the service is shutting down", http.StatusServiceUnavailable)
 	case !i.started.Load():
+		bridge.Of(i.Node).Work.NoteUnready()
 		// The start usually waits for a cluster, and the node's problems say why.
 		reasons := append([]string{"the service is starting"}, i.Node.Status().Problems...)
 		http.Error(w, strings.Join(reasons, "\n"), http.StatusServiceUnavailable)

@@ -6,7 +6,10 @@
 //
 // Each set has a judge, a pure state machine whose phases describe the rule. The Monitor gives the judge
 // the local keys and a survey of the peers' reports. Owners and planners follow the resulting
-// assign.Restriction.
+// assign.Restriction, which covers only the set's group. A move that does not help is undone, so that the
+// node falls back to what it would do without the rule.
+//
+// The gate learns from gossip which peers are ready, and which release they run.
 //
 // A set does nothing until a run fails, and contacts peers only once most of its keys fail here, or a
 // probe waits at the gate. All results only advise placement. No lease or session depends on them.

@@ -33,6 +33,7 @@ type gate struct {
 	awaited   atomic.Pointer[Set]
 	expecting atomic.Int32
 	expected  atomic.Pointer[time.Time] // when expecting last fell
+	waiting   waitState
 }
 
 // Expect says that the program may be about to run further sets, until shortly after done is called.
@@ -54,11 +55,30 @@ func (g *gate) expects() bool {
 
 // CheckGate returns an error while some set works on a peer, and has yet to work on this node. Once it has
 // returned nil it always does, so call it after all other checks of the probe. The error names the set but
-// none of its errors.
+// none of its errors. A process does not wait if it is merely a restart, or if no peer is left to serve.
 func (m *Monitor) CheckGate(ctx context.Context, p Probe) error {
-	if m.rt.Config.IgnoreFailingWork || m.gate.passed[p].Load() {
+	g := &m.gate
+	if g.passed[p].Load() {
 		return nil
 	}
+	defer g.waiting.changed.Notify()
+	switch {
+	case m.rt.Config.IgnoreFailingWork, m.isRestart():
+	case g.waiting.aloneTooLong():
+		m.rt.Log.Warn("no other node is ready, so this node stops waiting for its work to succeed")
+		p = Startup // Both probes pass.
+	default:
+		if err := m.checkSets(ctx); err != nil {
+			return err
+		}
+	}
+	g.awaited.Store(nil)
+	g.passed[Ready].Store(true)
+	g.passed[p].Store(true)
+	return nil
+}
+
+func (m *Monitor) checkSets(ctx context.Context) error {
 	expects, sets := m.gate.expects(), m.allSets()
 	for _, s := range sets {
 		if s.holdsGate(ctx) {
@@ -67,14 +87,14 @@ func (m *Monitor) CheckGate(ctx context.Context, p Probe) error {
 		}
 	}
 	m.gate.awaited.Store(nil)
-	if expects {
-		if err := m.checkMissing(ctx, sets); err != nil {
-			return err
-		}
+	if !expects {
+		return nil
 	}
-	m.gate.passed[Ready].Store(true)
-	m.gate.passed[p].Store(true)
-	return nil
+	err := m.checkMissing(ctx, sets)
+	if err != nil {
+		m.NoteUnready()
+	}
+	return err
 }
 
 func notWorkedYet(name Name) error { return fmt.Errorf("%v has not worked on this node yet", name) }
@@ -94,7 +114,7 @@ func (r report) hasWorkingRuns() bool { return r.Lasting > 0 || r.isWitness() }
 
 // holdsGate reports whether the probes must wait for the set.
 func (s *Set) holdsGate(ctx context.Context) bool {
-	if s.proven.Load() {
+	if s.worked.Load() || s.excused.Load() {
 		return false
 	}
 	// This comes first, so that keys that arrive meanwhile are not missed. Only a node without keys has to plan.
@@ -104,23 +124,23 @@ func (s *Set) holdsGate(ctx context.Context) bool {
 	if s.cleared(local) {
 		return false
 	}
-	if j.unfit { // A later outage of the peers must not resume the rollout. The fix is another process.
-		return true
+	due := expected || len(local) > 0
+	if j.hasMoved() { // Neither an undo nor a later outage of the peers may resume the rollout.
+		return hadWork || due
 	}
-	if due := expected || len(local) > 0; !hadWork && (!due || s.overdue()) {
+	if !hadWork && (!due || s.overdue()) {
 		return false
 	}
-	peers := s.survey(ctx, question{})
-	if peers.some(report.hasWorkingRuns) || !peers.answered() || ctx.Err() != nil {
+	if s.mayWorkOnPeer(ctx) {
 		return true
 	}
-	s.proven.Store(true)
+	s.excused.Store(true)
 	return false
 }
 
 // cleared reports whether this node's own evidence lets the set pass the gate.
 func (s *Set) cleared(local keys) bool {
-	return s.proven.Load() || s.judge.Load().blameless || slices.ContainsFunc(local, key.works)
+	return s.excused.Load() || s.judge.Load().blameless || s.hasWorked(local)
 }
 
 // unitsArriving reports whether the node is due units that may have keys.

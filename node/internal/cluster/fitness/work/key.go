@@ -56,6 +56,17 @@ func (k key) failsFor(d time.Duration) bool {
 	return k.fails() && k.streak.lastEnded.Sub(k.streak.since) >= d
 }
 
+func (k key) keepsFailing() bool { return k.failsFor(peerPatience) }
+
+// startDelay returns how long the key failed before its latest run. It ignores failures that a prompt retry has
+// ended, which are common after a move.
+func (k key) startDelay() time.Duration {
+	if k.streak == nil || k.streak.lastBegan.Sub(k.streak.since) < time.Second {
+		return 0
+	}
+	return k.began.Sub(k.streak.since)
+}
+
 // keys are the keys of one set on one node.
 type keys []key
 
@@ -75,6 +86,15 @@ func (all keys) most(matches func(key) bool) bool {
 
 func (all keys) filter(matches func(key) bool) keys {
 	return slices.DeleteFunc(slices.Clone(all), func(k key) bool { return !matches(k) })
+}
+
+// perUnit counts the keys in each unit.
+func (all keys) perUnit() map[uint64]int {
+	counts := map[uint64]int{}
+	for _, k := range all {
+		counts[k.unit]++
+	}
+	return counts
 }
 
 // among returns a test for the keys with the given IDs.

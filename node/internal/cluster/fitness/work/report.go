@@ -12,38 +12,47 @@ import (
 type question struct {
 	Set         Name          `json:"set,omitzero"`
 	Keys        []uint64      `json:"keys,omitempty"`
-	Proof       time.Duration `json:"proof,omitempty"` // how long a run must last, if above minProof
-	NewWithin   time.Duration `json:"new_within,omitempty"`
+	Proof       time.Duration `json:"proof,omitempty"`      // how long a run must last, if above minProof
+	NewWithin   time.Duration `json:"new_within,omitempty"` // only release 0.7.0 asks this
 	WantsOffers bool          `json:"wants_offers,omitempty"`
-	// Trial has the unit that the asker wants. Only owners of shards need it; planners read registrations.
+	WantsOthers bool          `json:"wants_others,omitempty"` // see report.OthersFailing
+	// Trial has the units that the asker wants. Only owners of shards need them; planners read registrations.
 	Trial []uint64 `json:"trial,omitempty"`
 }
 
-// A report describes one set on one node.
+// A report describes one set on one node. Release 0.7.0 also has the fields "halted" and "bad".
 type report struct {
 	Set      Name `json:"set"`
 	Started  int  `json:"started,omitempty"`
 	Lasting  int  `json:"lasting,omitempty"`
 	Finished int  `json:"finished,omitempty"`
 	Failing  int  `json:"failing,omitempty"`
+	// Persistent counts the keys that have failed for peerPatience.
+	Persistent int `json:"persistent,omitempty"`
+	// OthersFailing and OthersPersistent count the same for the group's other sets that have worked on the node.
+	OthersFailing    int `json:"others_failing,omitempty"`
+	OthersPersistent int `json:"others_persistent,omitempty"`
 	// LongFailing counts the keys that have failed for long enough to affect the cluster's health.
 	LongFailing int `json:"long_failing,omitempty"`
-	// NewlyWorking counts the working runs that began within the question's NewWithin.
+	// NewlyWorking counts the working runs that began within the question's NewWithin. A node of release
+	// 0.7.0 needs it to take work again.
 	NewlyWorking int `json:"newly_working,omitempty"`
 
 	// These lists divide the question's keys that are on the node.
 	Works   []uint64 `json:"works,omitempty"`
 	Fails   []uint64 `json:"fails,omitempty"`
 	Pending []uint64 `json:"pending,omitempty"`
+	// StartDelay is the longest time for which a key in Works failed at first.
+	StartDelay time.Duration `json:"start_delay,omitempty"`
 	// Offers are units for a trial, the best first.
 	Offers []uint64 `json:"offers,omitempty"`
 
 	// Suspect means that the node may be broken itself, so that its failures prove nothing.
 	Suspect bool `json:"suspect,omitempty"`
-	// Halted means that many keys have failed both on the node and after their move.
-	Halted bool     `json:"halted,omitempty"`
-	Moved  []uint64 `json:"moved,omitempty"` // see judge.followed
-	Bad    []uint64 `json:"bad,omitempty"`   // see judge.bad
+	Unfit   bool `json:"unfit,omitempty"`
+	// NeverWorked means that no key of the set has worked in the node's process.
+	NeverWorked bool     `json:"never_worked,omitempty"`
+	Moved       []uint64 `json:"moved,omitempty"` // see move.followed
 }
 
 // report answers a question.
@@ -55,13 +64,15 @@ func (j *judge) report(now time.Time, q question, local keys) report {
 		Failing:      local.count(key.fails),
 		LongFailing:  local.count(func(k key) bool { return k.failsFor(healthPatience) }),
 		NewlyWorking: local.count(func(k key) bool { return k.worksSince(now.Add(-q.NewWithin)) }),
-		Halted:       j.phase == holding && j.many, Moved: j.followed, Bad: j.bad,
+		Persistent:   local.count(key.keepsFailing),
+		Unfit:        j.unfit, Moved: j.move.followed,
 	}
 	for _, k := range local.filter(among(q.Keys)) {
 		switch {
 		case k.works():
 			r.Works = append(r.Works, k.id)
-		case k.failsFor(peerPatience):
+			r.StartDelay = max(r.StartDelay, k.startDelay())
+		case k.keepsFailing():
 			r.Fails = append(r.Fails, k.id)
 		default:
 			r.Pending = append(r.Pending, k.id)
@@ -100,29 +111,30 @@ func (r report) isWitness() bool {
 	return r.Lasting > 0 && r.Lasting >= r.Failing || r.Finished > finishedPerFailure*r.Failing
 }
 
-// isUndecided reports whether the node has keys, and yet does not show that the set works.
-func (r report) isUndecided() bool { return r.Started > 0 && !r.isWitness() }
+// groupFailing counts the failing keys of the set's group.
+func (r report) groupFailing() int { return r.Failing + r.OthersFailing }
+
+// keptFailing counts those keys that have failed for peerPatience. Release 0.7.0 has only LongFailing.
+func (r report) keptFailing() int { return max(r.Persistent, r.LongFailing) + r.OthersPersistent }
 
 // A survey is the peers' answers to one question. In a large cluster, it is a sample.
 type survey struct {
 	reports []report
 	from    []string // the UUID for each report
 	asked   int
-	silent  int // peers that did not answer
-	old     int // peers whose release has no reports
+	sampled bool // some peers were not asked
+	silent  int  // peers that did not answer
+	old     int  // peers whose release has no reports
 }
 
 func (s survey) some(matches func(report) bool) bool { return slices.ContainsFunc(s.reports, matches) }
 
-func (s survey) halted() bool { return s.some(func(r report) bool { return r.Halted }) }
-
 func (s survey) complete() bool { return s.silent == 0 && s.old == 0 }
-
-// answered reports whether the survey says anything about the peers.
-func (s survey) answered() bool { return s.silent == 0 || len(s.reports) > 0 }
 
 // A fate counts what has become of moved keys. Those on a suspect peer that do not work are unclear.
 type fate struct{ works, fails, pending, unclear int }
+
+func (f fate) located() int { return f.works + f.fails + f.pending + f.unclear }
 
 func (s survey) fateOf(ids []uint64) (f fate) {
 	for _, r := range s.reports {
@@ -143,19 +155,18 @@ func (s survey) fateOf(ids []uint64) (f fate) {
 	return f
 }
 
-func (s survey) failedElsewhere() (moved, bad []uint64) {
+func (s survey) moved() (ids []uint64) {
 	for _, r := range s.reports {
-		moved = append(moved, r.Moved...)
-		bad = append(bad, r.Bad...)
+		ids = append(ids, r.Moved...)
 	}
-	return moved, bad
+	return ids
 }
 
-func (s survey) newlyWorking() (count int) {
+func (s survey) startDelay() (longest time.Duration) {
 	for _, r := range s.reports {
-		count += r.NewlyWorking
+		longest = max(longest, r.StartDelay)
 	}
-	return count
+	return longest
 }
 
 // offers begins with those of the fullest peer, whose loss of a unit causes no further move for balance.

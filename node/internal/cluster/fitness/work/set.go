@@ -49,7 +49,9 @@ type Set struct {
 	loaded  func() int // see Monitor.Join
 	failed  chan struct{}
 	judge   atomic.Pointer[judge] // only run stores it
-	proven  atomic.Bool           // the gate need not wait for the set
+	worked  atomic.Bool           // see hasWorked
+	excused atomic.Bool           // a probe has found that the set works on no peer
+	search  atomic.Pointer[search]
 
 	users int // guarded by monitor.mu
 	stop  context.CancelFunc
@@ -95,8 +97,13 @@ func (s *Set) removeLocked(c *callback) {
 // noteProofLocked remembers that a key has worked, before that changes.
 func (s *Set) noteProofLocked(id uint64, now time.Time) {
 	if worst(s.callbacks[id], now, 0).works() {
-		s.proven.Store(true)
+		s.worked.Store(true)
 	}
+}
+
+// hasWorked reports whether a key has ever worked in this process.
+func (s *Set) hasWorked(local keys) bool {
+	return s.worked.Load() || slices.ContainsFunc(local, key.works)
 }
 
 // run judges the set until ctx ends.
@@ -116,9 +123,11 @@ func (s *Set) run(ctx context.Context) {
 func (s *Set) step(ctx context.Context) time.Duration {
 	before := s.judge.Load()
 	e := evidence{now: time.Now()}
-	e.keys = s.keys(e.now, before.proof)
-	if before.needsPeers(e.now, e.keys) {
-		e.peers = s.survey(ctx, before.question(e.now))
+	e.keys = s.keys(e.now, before.move.proof)
+	if !before.idle() || e.keys.most(key.fails) {
+		followed := before.move.followed
+		departed := len(followed) - e.keys.count(among(followed))
+		e.peers = s.survey(ctx, before.question(), min(departed, sampleSize))
 		e.lasting = s.monitor.lastingRuns(s.group)
 	}
 	j := *before
@@ -131,26 +140,25 @@ func (s *Set) step(ctx context.Context) time.Duration {
 		s.logPhase(&j)
 	}
 	pause := time.Duration(len(e.keys))*pausePerKey + time.Duration(e.peers.asked)*pausePerPeer
-	steady := j.witnessed.IsZero() && j.phase != trying && e.now.Sub(j.entered) > moveTime
-	if steady && e.peers.asked > 0 {
+	if j.steady(e.now) && e.peers.asked > 0 {
 		pause += longPause - shortPause
 	}
 	return pause
 }
 
-// survey asks a sample of the peers that have keys of the set, and goes on until it has found one of the
-// question's keys. It drops the offers that this node cannot take.
-func (s *Set) survey(ctx context.Context, q question) survey {
+// survey asks a sample of the peers that have keys of the set, and goes on until it has found the sought
+// number of the question's keys. It drops the offers that this node cannot take.
+func (s *Set) survey(ctx context.Context, q question, sought int) survey {
 	s.mu.Lock()
 	informants := s.informants
 	s.mu.Unlock()
 	q.Set = s.name
 	peers := s.monitor.peersInOrder(func(p membership.Member) bool {
-		return slices.Contains(informants, p.ID) || s.group == Shards && !p.NoReplicas
+		mayOwnShards := s.group == Shards && !p.NoReplicas
+		return slices.Contains(informants, p.ID) || mayOwnShards && len(informants) < sampleSize
 	})
 	found := s.monitor.survey(ctx, q, peers, func(found survey) bool {
-		located := len(q.Keys) == 0 || found.fateOf(q.Keys) != fate{}
-		return located && len(found.reports) >= sampleSize
+		return found.fateOf(q.Keys).located() >= sought && len(found.reports) >= sampleSize
 	})
 	var holders, others []string
 	mayHold := s.monitor.placementOf(s.group).MayHold
@@ -158,7 +166,7 @@ func (s *Set) survey(ctx context.Context, q question) survey {
 		if mayHold != nil {
 			found.reports[i].Offers = slices.DeleteFunc(r.Offers, func(unit uint64) bool { return !mayHold(unit) })
 		}
-		if len(r.Works)+len(r.Fails)+len(r.Pending)+len(r.Bad) > 0 {
+		if len(r.Works)+len(r.Fails)+len(r.Pending) > 0 {
 			holders = append(holders, found.from[i])
 		} else {
 			others = append(others, found.from[i])
@@ -175,10 +183,10 @@ func (s *Set) logPhase(j *judge) {
 	switch j.phase {
 	case comparing:
 		log.Warn("work fails on this node but not on a peer, so the failing keys move")
-	case holding:
-		log.Warn("the moved keys fail on other nodes too, so nothing more moves")
+	case undoing, retrying:
+		log.Warn("the move has not helped, so this node takes the keys back", "reason", string(j.undone), "next_move", j.wait)
 	case resting:
-		log.Info("this node gets no more work until a trial succeeds", "next_trial", j.rest)
+		log.Info("this node gets no more work until a trial succeeds", "next_trial", j.trials.rest)
 	case trying:
 		log.Info("this node asks for a trial")
 	case normal:

@@ -43,11 +43,28 @@ func (m *Monitor) reports(q question) (all []report) {
 		now, j := time.Now(), s.judge.Load()
 		if local := s.keys(now, q.Proof); len(local) > 0 || !j.idle() {
 			r := j.report(now, q, local)
-			r.Set = s.name
+			r.Set, r.NeverWorked = s.name, !s.hasWorked(local)
+			if q.WantsOthers {
+				r.OthersFailing, r.OthersPersistent = m.failingBeside(s, now)
+			}
 			all = append(all, r)
 		}
 	}
 	return all
+}
+
+// failingBeside counts the failing keys of the other sets that move with a set, and that have worked here.
+func (m *Monitor) failingBeside(s *Set, now time.Time) (failing, persistent int) {
+	for _, other := range m.allSets() {
+		if other == s || other.group != s.group {
+			continue
+		}
+		if local := other.keys(now, 0); other.hasWorked(local) {
+			failing += local.count(key.fails)
+			persistent += local.count(key.keepsFailing)
+		}
+	}
+	return failing, persistent
 }
 
 // peersInOrder returns the running peers, with the preferred peers first. Otherwise they follow this node in
@@ -86,6 +103,7 @@ func (m *Monitor) survey(ctx context.Context, q question, peers []string, enough
 			break
 		}
 	}
+	s.sampled = len(peers) > 0
 	return s
 }
 
