@@ -195,7 +195,7 @@ func (n *Node) closeAll() error {
 	}
 	// If the log was lost, a dragonboat worker may still be using the database.
 	if n.store != nil && n.store.DB != nil && !errors.Is(raftErr, raft.ErrLogLost) {
-		add("state", n.store.Guard.Close(n.store.DB.Close))
+		add("state", n.store.Close())
 	}
 	if n.detachLogger != nil {
 		n.detachLogger()

@@ -38,6 +38,7 @@ type Guard struct {
 	onFatal func(error)
 	timing  timing
 	uses    Uses
+	journal journal
 
 	failOnce    sync.Once
 	err         error // set before failed is closed

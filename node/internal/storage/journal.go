@@ -51,6 +51,13 @@ func (j *journal) load(disk vfs.FS, dir string, f vfs.File) (first bool, err err
 	return true, j.writeLocked(f)
 }
 
+// list returns the current extents.
+func (j *journal) list() []extent {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return slices.Clone(j.extents)
+}
+
 // record marks e as durable. f is a handle from open.
 func (j *journal) record(f vfs.File, e extent) error {
 	j.mu.Lock()

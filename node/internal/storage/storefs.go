@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"math"
@@ -26,8 +27,6 @@ type storeFS struct {
 	vfs.FS
 	guard *Guard
 	mem   *vfs.MemFS // holds the files created after a failure
-
-	journal journal
 }
 
 func isWAL(name string) bool { return strings.HasSuffix(name, ".log") }
@@ -86,7 +85,7 @@ func (f *storeFS) createWrapped(name string, create func() (vfs.File, error)) (f
 // createCritical sets r's file to the result of create. It adds a log or a manifest to the journal.
 func (f *storeFS) createCritical(r *criticalFile, name string, create func() (vfs.File, error)) (err error) {
 	// The name may be in the journal: Pebble recreates the manifest after an interrupted first start.
-	if err := f.journal.forget(f.FS, name); err != nil {
+	if err := f.guard.journal.forget(f.FS, name); err != nil {
 		return err
 	}
 	r.File, err = create()
@@ -103,7 +102,7 @@ func (f *storeFS) createCritical(r *criticalFile, name string, create func() (vf
 		err = SyncDir(f.FS, f.PathDir(name))
 	}
 	if err == nil {
-		r.entry, err = f.journal.begin(f.FS, f.PathDir(name), r.written)
+		r.entry, err = f.guard.journal.begin(f.FS, f.PathDir(name), r.written)
 	}
 	if err != nil {
 		return errors.Join(err, r.File.Close())
@@ -127,18 +126,16 @@ func (f *storeFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 
 // ReuseForWrite recycles an old file under a new name.
 func (f *storeFS) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	tried := false
 	return f.makeFile(name, func() (vfs.File, error) {
-		if tried { // the first attempt may have renamed the file without opening it
-			if _, err := f.FS.Stat(old); errors.Is(err, fs.ErrNotExist) {
-				return f.FS.Create(name, c)
-			}
-		}
-		tried = true
-		if err := f.journal.forgetFor(f.FS, old, fileID(f.PathBase(name))); err != nil {
+		if err := f.guard.journal.forgetFor(f.FS, old, fileID(f.PathBase(name))); err != nil {
 			return nil, err
 		}
-		return f.FS.ReuseForWrite(old, name, c)
+		file, err := f.FS.ReuseForWrite(old, name, c)
+		// The spare file was deleted, or an earlier attempt renamed it without opening it.
+		if errors.Is(err, fs.ErrNotExist) {
+			return f.FS.Create(name, c)
+		}
+		return file, err
 	})
 }
 
@@ -154,7 +151,7 @@ func (f *storeFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	if err != nil {
 		return nil, f.guard.checkRead(err)
 	}
-	return &readFile{file, f.guard}, nil
+	return &readFile{file, f.guard, f.PathBase(name)}, nil
 }
 
 // Stat describes a file.
@@ -175,7 +172,7 @@ func (f *storeFS) Remove(name string) error {
 		return nil
 	}
 	defer f.guard.uses.Begin().End()
-	if err := f.journal.forget(f.FS, name); err != nil {
+	if err := f.guard.journal.forget(f.FS, name); err != nil {
 		f.guard.failDisk(err)
 		return nil
 	}
@@ -208,6 +205,7 @@ func (f *storeFS) Unwrap() vfs.FS { return f.FS }
 type readFile struct {
 	vfs.File
 	guard *Guard
+	name  string
 }
 
 // checkRead returns err, and fails the store unless err is one that Pebble expects. Otherwise
@@ -233,9 +231,12 @@ func (f *readFile) Read(b []byte) (int, error) {
 	return n, f.guard.checkRead(err)
 }
 
-// ReadAt implements io.ReaderAt.
+// ReadAt implements io.ReaderAt. Pebble never reads beyond the end of a table, so a short read is damage.
 func (f *readFile) ReadAt(b []byte, off int64) (int, error) {
 	defer f.guard.uses.Begin().End()
 	n, err := f.File.ReadAt(b, off)
+	if n < len(b) && errors.Is(err, io.EOF) && strings.HasSuffix(f.name, ".sst") {
+		err = fmt.Errorf("%w: %s ends before byte %d", ErrDamaged, f.name, off+int64(len(b)))
+	}
 	return n, f.guard.checkRead(err)
 }

@@ -23,8 +23,7 @@ import (
 //
 // The journal itself is synced only before a file that it lists is removed. It never claims more
 // than is durable, but after a power loss it may claim less. Corruption of the last writes, or a
-// missing log, may then go unnoticed. The journal also lists obsolete files that Pebble still
-// keeps, and corruption in those is reported too.
+// missing log, may then go unnoticed.
 
 // journalFile is the name of the sync journal in the store's directory.
 const journalFile = "SYNCED"
@@ -45,6 +44,16 @@ type extent struct {
 // grow extends e by bytes that were appended to the file.
 func (e *extent) grow(b []byte) {
 	e.length, e.sum = e.length+uint64(len(b)), crc32.Update(e.sum, castagnoli, b)
+}
+
+func (e extent) isLog() bool { return e.id%2 == 0 }
+
+// name returns the name that Pebble gives the file.
+func (e extent) name() string {
+	if e.isLog() {
+		return fmt.Sprintf("%06d.log", e.id/2)
+	}
+	return fmt.Sprintf("MANIFEST-%06d", e.id/2)
 }
 
 // fileID returns 2n for log number n, 2n+1 for manifest number n, and 0 for other files. Later
@@ -114,7 +123,7 @@ func readJournal(disk vfs.FS, dir string) ([]extent, map[uint64]string, error) {
 	return decodeExtents(b), files, err
 }
 
-// CheckSynced verifies that the logs and manifests in dir contain what was synced to them. The
+// CheckSynced verifies that the needed logs and manifest in dir have what was synced to them. The
 // store must be closed, and is not modified. A directory without a journal passes. The error is
 // ErrDamaged or a disk error.
 func CheckSynced(disk vfs.FS, dir string) error {
@@ -130,13 +139,16 @@ func CheckSynced(disk vfs.FS, dir string) error {
 	}
 	for _, e := range es {
 		name, there := files[e.id]
+		var err error
 		switch {
 		case there:
-			if err := e.check(disk, name); err != nil {
-				return err
-			}
+			err = e.check(disk, name)
 		case e.length > 0 && !foreign:
-			return fmt.Errorf("%w: the log or manifest %06d is missing", ErrDamaged, e.id/2)
+			err = fmt.Errorf("%w: the log or manifest %06d is missing", ErrDamaged, e.id/2)
+		}
+		harmless := errors.Is(err, ErrDamaged) && e.obsolete(disk, dir, es)
+		if err != nil && !harmless {
+			return err
 		}
 	}
 	return nil
@@ -152,15 +164,19 @@ func (e extent) check(disk vfs.FS, name string) error {
 	if err != nil {
 		return err
 	}
+	return e.checkAndClose(f)
+}
+
+func (e extent) checkAndClose(f vfs.File) error {
 	sum := crc32.New(castagnoli)
 	n, err := io.Copy(sum, io.LimitReader(f, int64(e.length)))
 	switch err := errors.Join(err, f.Close()); {
 	case err != nil:
 		return err
 	case uint64(n) < e.length:
-		return fmt.Errorf("%w: %s has %d bytes of %d", ErrDamaged, disk.PathBase(name), n, e.length)
+		return fmt.Errorf("%w: %s has %d bytes of %d", ErrDamaged, e.name(), n, e.length)
 	case sum.Sum32() != e.sum:
-		return fmt.Errorf("%w: the first %d bytes of %s have changed", ErrDamaged, e.length, disk.PathBase(name))
+		return fmt.Errorf("%w: the first %d bytes of %s have changed", ErrDamaged, e.length, e.name())
 	}
 	return nil
 }

@@ -15,12 +15,14 @@ func (s *Store) WatchPresence(ctx context.Context) {
 	t := env.NewBeat(s.rt.Clock, presenceCheckInterval)
 	defer t.Stop()
 	for t.Wait(ctx) {
-		use := s.Guard.Uses().Begin()
-		err := s.dir.Check()
-		use.End()
-		if err != nil {
+		if err := s.checkPresence(); err != nil {
 			s.rt.Fail(err)
 			return
 		}
 	}
+}
+
+func (s *Store) checkPresence() error {
+	defer s.Guard.Uses().Begin().End()
+	return s.dir.Check()
 }

@@ -1,0 +1,52 @@
+package disk
+
+import (
+	"context"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/storage"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
+)
+
+// logCheckInterval is how often the write-ahead logs are checked. It also bounds how often a job that
+// keeps deleting them causes a flush.
+const logCheckInterval = 20 * time.Second
+
+// WatchLogs writes the database's memory to the disk whenever a write-ahead log has been deleted or
+// damaged, until ctx ends. The node does not fail, because the same job may have run on every node, and
+// memory then has the last copy.
+func (s *Store) WatchLogs(ctx context.Context) {
+	t := env.NewBeat(s.rt.Clock, logCheckInterval)
+	defer t.Stop()
+	check := s.newLiveCheck()
+	for t.Wait(ctx) {
+		s.replaceLostLogs(check)
+	}
+}
+
+// Close checks the write-ahead logs a last time, and closes the database.
+func (s *Store) Close() error {
+	// The check covers only what is synced. Guard.Close reports a failure.
+	if s.Guard.Do(func() error { return s.DB.LogData(nil, pebble.Sync) }) == nil {
+		s.replaceLostLogs(s.newLiveCheck())
+	}
+	return s.Guard.Close(s.DB.Close)
+}
+
+func (s *Store) newLiveCheck() *storage.LiveCheck {
+	return s.Guard.LiveCheck(s.rt.Env.FS, s.dir.Path(datadir.StateDir))
+}
+
+func (s *Store) replaceLostLogs(check *storage.LiveCheck) {
+	if s.checkPresence() != nil { // The path may lead to another node's files.
+		return
+	}
+	lost, err := check.ReplaceLostLogs(s.DB)
+	if lost != nil && err == nil { // The guard reports a failure.
+		s.rt.Log.Warn("a write-ahead log was deleted or damaged, so its data was written again from memory: "+
+			"keep clean-up jobs out of the data directory", "dir", s.rt.Config.Dir, "err", lost)
+	}
+}
