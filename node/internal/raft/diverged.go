@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 
 	pb "github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/oarlock/oarlock/node/internal/raft/raftnet"
 )
 
 // An anchor is the last entry that a replica knew to be committed when it started. Every later leader
@@ -17,6 +19,7 @@ type anchor struct {
 	replica     uint64
 	index, term uint64
 	startTerm   uint64 // leaders of earlier terms may lack the entry
+	last        uint64 // the index of the last entry at the start; later entries came from a checked leader
 	diverged    atomic.Bool
 }
 
@@ -33,6 +36,25 @@ func (a *anchor) contradicts(m *pb.Message) bool {
 	return previous.Term != 0 && conflicts(previous) || slices.ContainsFunc(m.Entries, conflicts)
 }
 
+// reusesTerm reports whether an append or a vote shows that its sender has another proposal under the index
+// and term of an entry in the replica's log. One proposal is enough, so it reads at most one entry.
+func (a *anchor) reusesTerm(m *pb.Message, log raftnet.EntryReader) bool {
+	theirs := raftnet.NamedEntry(m)
+	if theirs.Index > a.last {
+		return false
+	}
+	for _, e := range m.Entries {
+		if e.Key != 0 && e.Index <= a.last && e.Term <= a.startTerm {
+			theirs = e
+		}
+	}
+	if theirs.Key == 0 {
+		return false
+	}
+	ours := log.EntryAt(m.ShardID, m.To, theirs.Index)
+	return ours.Term == theirs.Term && ours.Key != theirs.Key
+}
+
 // setAnchor reads the anchor of a replica that is about to start. An empty replica has none.
 func (h *Host) setAnchor(shard, replica uint64) error {
 	h.anchors.Delete(shard)
@@ -44,7 +66,7 @@ func (h *Host) setAnchor(shard, replica uint64) error {
 	if err != nil {
 		return err
 	}
-	a := &anchor{replica: replica, index: max(committed, applied)}
+	a := &anchor{replica: replica, index: max(committed, applied), last: h.c.Log.LastEntry(shard, replica).Index}
 	a.startTerm, _ = h.c.Log.Durable(shard, replica)
 	a.term, err = h.c.Log.TermAt(shard, replica, a.index)
 	if a.term != 0 {
@@ -53,14 +75,22 @@ func (h *Host) setAnchor(shard, replica uint64) error {
 	return err
 }
 
-// diverged reports whether m is for a replica whose committed entries differ from its leader's.
+// diverged reports whether m is for a replica whose committed entries differ from its leader's, or is
+// a vote from a replica with another history.
 func (h *Host) diverged(m pb.Message) bool {
 	stored, _ := h.anchors.Load(m.ShardID)
 	a, ok := stored.(*anchor)
 	if !ok || a.replica != m.To {
 		return false
 	}
-	if a.contradicts(&m) && !a.diverged.Swap(true) {
+	if a.diverged.Load() {
+		return true
+	}
+	if raftnet.IsVote(&m) { // A vote does not show which of the two histories the majority has.
+		return a.reusesTerm(&m, h.c.Log)
+	}
+	differs := a.contradicts(&m) || m.Type == pb.Replicate && a.reusesTerm(&m, h.c.Log)
+	if differs && !a.diverged.Swap(true) {
 		h.c.Logger.Error("replica has diverged from its shard and is no longer used, probably because the nodes' directories are copies from different times: "+
 			"give such nodes empty directories, one at a time", "shard", m.ShardID, "replica", m.To)
 	}

@@ -41,6 +41,7 @@ type logState struct {
 
 	// All entries from lastTermFrom on have the term lastTerm, which is 0 until an entry is saved.
 	lastTerm, lastTermFrom uint64
+	lastKey                uint64 // of the last entry, unless lastTerm is 0
 }
 
 // committed returns the commit index that survives a crash once h is durable.

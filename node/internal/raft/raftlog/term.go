@@ -36,8 +36,40 @@ func (l *Log) CachedTerm(shard, replica, index uint64) uint64 {
 	return h.lastTerm
 }
 
+// EntryAt returns the index, term and key of the replica's entry at index. The result is zero if the log
+// lacks the entry or cannot be read. Only the last entry that this process has saved needs no read.
+func (l *Log) EntryAt(shard, replica, index uint64) pb.Entry {
+	h := l.cached(shard, replica)
+	switch {
+	case h == nil || index < h.first || index >= h.next:
+		return pb.Entry{}
+	case index == h.next-1 && h.lastTerm != 0:
+		return pb.Entry{Index: index, Term: h.lastTerm, Key: h.lastKey}
+	}
+	var found []pb.Entry // unused after an error, because the call may have been abandoned
+	err := l.Do(func() (err error) {
+		p := prefixOf(raftio.NodeInfo{ShardID: shard, ReplicaID: replica})
+		found, _, err = l.entries(p, nil, 0, index, index+1, math.MaxUint64)
+		return err
+	})
+	if err != nil || len(found) == 0 {
+		return pb.Entry{}
+	}
+	return pb.Entry{Index: index, Term: found[0].Term, Key: found[0].Key}
+}
+
+// LastEntry is EntryAt for the replica's last entry.
+func (l *Log) LastEntry(shard, replica uint64) pb.Entry {
+	h := l.cached(shard, replica)
+	if h == nil {
+		return pb.Entry{}
+	}
+	return l.EntryAt(shard, replica, h.next-1)
+}
+
 // noteTerm notes that e has become the last entry.
 func (h *logState) noteTerm(e *pb.Entry) {
+	h.lastKey = e.Key
 	if e.Term != h.lastTerm {
 		h.lastTerm, h.lastTermFrom = e.Term, e.Index
 	}

@@ -19,7 +19,7 @@ import (
 
 // Config configures a Factory. All fields are required except Boot, Lacks, Full, Durable, Has,
 // NoRoom, Bulk, Tried, Streaming, MayTell, Admit, Refused, Learn, Closed, Now, Announced, ProcessGone,
-// Committed, Diverged, Attendance and Logger.
+// Committed, Diverged, Entries, Attendance and Logger.
 type Config struct {
 	Transport transport.Transport
 	Self      string // this node's UUID
@@ -38,8 +38,10 @@ type Config struct {
 	// would panic. Lacks must not block.
 	Lacks func(shard, replica, index uint64) bool
 	// Diverged, if set, reports whether a message is for a local replica whose committed entries differ
-	// from its leader's. The message is then dropped. Diverged must not block.
+	// from the sender's. The message is then dropped. Diverged may read the disk just after a start.
 	Diverged func(m pb.Message) bool
+	// Entries, if set, supplies the entries that outgoing messages name; see NamedEntry.
+	Entries EntryReader
 	// Committed, if set, returns the commit index of a local replica, for InSyncAt. It must not block.
 	Committed func(shard, replica uint64) uint64
 	// MayTell, if set, returns the last entry that a local replica may report as committed to the
