@@ -18,6 +18,7 @@ func (h *Host) prepareDir() error {
 	if err != nil {
 		return fmt.Errorf("find %s: %w", c.Dir, err)
 	}
+	h.files.root = dir
 	replicas, err := c.Log.ListNodeInfo()
 	if err != nil {
 		return err

@@ -45,6 +45,7 @@ func (h *Host) Erase(ctx context.Context, shard, replica uint64) error {
 	if err := h.awaitClosed(ctx, Replica{shard, replica}); err != nil {
 		return err
 	}
+	h.files.started.Delete(Replica{shard, replica})
 	if err := h.removeData(shard, replica); err != nil {
 		return err
 	}

@@ -24,6 +24,9 @@ type files struct {
 	raftvfs.FS
 	fail func(err error) // ends the goroutine
 	uses *storage.Uses
+	root string // the host's directory
+
+	started sync.Map // has each Replica from its start until it is erased
 
 	mu  sync.Mutex // guards own
 	own []Replica  // replicas that such calls work on; the zero value means all
@@ -45,17 +48,21 @@ func (f *files) entered(r Replica) (left func()) {
 // returned reports whether an error on that file should be returned to the host's caller. It should
 // not if the file belongs to another replica.
 func (f *files) returned(name string) bool {
-	var of Replica // zero if the file belongs to no single replica
-	for part := range strings.SplitSeq(name, string(filepath.Separator)) {
-		var r Replica
-		if n, _ := fmt.Sscanf(part, "snapshot-%d-%d", &r.Shard, &r.ID); n == 2 {
-			of = r
-			break // deeper path elements may match too
-		}
-	}
+	of := replicaOf(name)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.ContainsFunc(f.own, func(r Replica) bool { return r == of || r == Replica{} || of == Replica{} })
+}
+
+// replicaOf returns the replica that a file belongs to, or zero if it belongs to no single replica.
+func replicaOf(name string) Replica {
+	for part := range strings.SplitSeq(name, string(filepath.Separator)) {
+		var r Replica
+		if n, _ := fmt.Sscanf(part, "snapshot-%d-%d", &r.Shard, &r.ID); n == 2 {
+			return r // deeper path elements may match too
+		}
+	}
+	return Replica{}
 }
 
 // check returns err if dragonboat can tolerate it, and otherwise fails the node.
@@ -91,19 +98,26 @@ func (f *files) file(name string, file raftvfs.File, err error) (raftvfs.File, e
 
 func (f *files) Create(name string) (raftvfs.File, error) {
 	defer f.uses.Begin().End()
-	file, err := opened(f, name, func() (raftvfs.File, error) { return f.FS.Create(name) })
+	create := func() (raftvfs.File, error) { return f.FS.Create(name) }
+	file, err := opened(f, name, func() (raftvfs.File, error) { return f.inDir(filepath.Dir(name), create) })
 	return f.file(name, file, err)
 }
 
 func (f *files) Open(name string, o ...raftvfs.OpenOption) (raftvfs.File, error) {
 	defer f.uses.Begin().End()
+	if isSnapshotFile(name) { // Only workers read these files.
+		if _, err := storage.Opened(func() (bool, error) { return checkSnapshotFile(f.FS, name) }); err != nil {
+			f.fail(fmt.Errorf("read a received snapshot: %w", f.mustExist(name, err)))
+		}
+	}
 	file, err := opened(f, name, func() (raftvfs.File, error) { return f.FS.Open(name, o...) })
 	return f.file(name, file, err)
 }
 
 func (f *files) OpenDir(name string) (raftvfs.File, error) {
 	defer f.uses.Begin().End()
-	file, err := opened(f, name, func() (raftvfs.File, error) { return f.FS.OpenDir(name) })
+	open := func() (raftvfs.File, error) { return f.FS.OpenDir(name) }
+	file, err := opened(f, name, func() (raftvfs.File, error) { return f.inDir(name, open) })
 	return f.file(name, file, err)
 }
 
@@ -126,7 +140,7 @@ func (f *files) RemoveAll(name string) error {
 
 func (f *files) Rename(from, to string) error {
 	defer f.uses.Begin().End()
-	return f.check(to, f.FS.Rename(from, to))
+	return f.check(to, f.mustExist(from, f.FS.Rename(from, to)))
 }
 
 func (f *files) MkdirAll(name string, perm os.FileMode) error {
@@ -143,6 +157,9 @@ func (f *files) List(name string) ([]string, error) {
 func (f *files) Stat(name string) (os.FileInfo, error) {
 	defer f.uses.Begin().End()
 	info, err := f.FS.Stat(name)
+	if isSnapshotFile(name) {
+		err = f.mustExist(name, err)
+	}
 	return info, f.check(name, err)
 }
 

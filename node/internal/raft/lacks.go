@@ -1,11 +1,9 @@
 package raft
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
-	"path/filepath"
-	"strings"
+
+	"github.com/oarlock/oarlock/node/internal/storage"
 )
 
 // lacks reports whether a replica's log lacks an entry that its leader knows it to have. If so and
@@ -26,28 +24,38 @@ func (h *Host) lacks(shard, replica, index uint64) bool {
 	return true
 }
 
-// shrunkSize is the size of a snapshot file after dragonboat has removed the state from it, which
-// it does once the state machine has that state.
-const shrunkSize = 1060
-
 // checkState rejects a replica whose state is older than its newest snapshot, because dragonboat
 // would end the process. The exception is a snapshot that still contains the state, because it was
-// received but not yet restored.
+// received but not yet restored. If only the file of a restored snapshot is lost, checkState recreates it.
 func (h *Host) checkState(shard, replica uint64) error {
 	s, err := h.c.Log.GetSnapshot(shard, replica)
-	if err != nil || s.OnDiskIndex == 0 {
+	if err != nil || s.Index == 0 {
 		return err
 	}
-	stored, err := h.c.Stored(shard, replica)
-	if err != nil || stored >= s.OnDiskIndex {
-		return err
-	}
-	if at := strings.LastIndex(s.Filepath, partPrefix); !s.Dummy && at >= 0 { // the directory may have moved since
-		switch file, err := h.c.FS.Stat(filepath.Join(h.snapshots, s.Filepath[at:])); {
-		case errors.Is(err, fs.ErrNotExist):
-		case err != nil, file.Size() > shrunkSize:
+	var stored uint64
+	if s.OnDiskIndex > 0 {
+		stored, err = h.c.Stored(shard, replica)
+		if err != nil {
 			return err
 		}
 	}
-	return fmt.Errorf("%w: it has entry %d of %d", ErrStateBehind, stored, s.OnDiskIndex)
+	var behind error
+	if stored < s.OnDiskIndex {
+		behind = fmt.Errorf("%w: it has entry %d of %d", ErrStateBehind, stored, s.OnDiskIndex)
+	}
+	if s.Dummy { // Dragonboat does not read the file of a replica's own snapshot.
+		return behind
+	}
+	name := h.snapshotFile(Replica{shard, replica}, s.Index)
+	hasState, err := checkSnapshotFile(h.c.FS, name)
+	switch {
+	case err == nil && !hasState:
+		return behind
+	case !storage.IsDamage(err):
+		return err
+	case behind != nil:
+		return fmt.Errorf("%w, and the received snapshot is lost: %w", behind, err)
+	}
+	h.c.Logger.Warn("recreating the file of a snapshot whose state is in the database", "shard", shard, "err", err)
+	return h.recreateSnapshotFile(name)
 }

@@ -160,7 +160,7 @@ func (m *machine) RecoverFromSnapshot(in io.Reader, stop <-chan struct{}) error 
 		<-m.log.Released()
 		return sm.ErrSnapshotStopped
 	}
-	return m.IOnDiskStateMachine.RecoverFromSnapshot(in, stop)
+	return m.IOnDiskStateMachine.RecoverFromSnapshot(snapshotReader{in}, stop)
 }
 
 // Close leaves the entries that are not durable to the next start.

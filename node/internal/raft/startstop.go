@@ -67,6 +67,9 @@ func (h *Host) Start(shard, replica uint64, members map[uint64]string, known boo
 		m = newMachine(h.c.Machine(shard, replica), Replica{shard, replica}, h.c.Log, &h.applies)
 		return m
 	}
+	if err := h.files.recreateDir(h.snapshots); err != nil {
+		return fmt.Errorf("start shard %d: %w", shard, err)
+	}
 	defer sizeQueues()()
 	if err := h.nh.StartOnDiskReplica(members, joined, create, rc); err != nil {
 		switch {
@@ -77,6 +80,7 @@ func (h *Host) Start(shard, replica uint64, members map[uint64]string, known boo
 		}
 		return fmt.Errorf("start shard %d: %w", shard, err)
 	}
+	h.files.started.Store(m.id, nil)
 	h.senders.Store(shard, &sender{id: m.id, choice: sourceChoice{election: h.c.Election}})
 	h.sleepers.set(shard, true)
 	syncx.Wake(h.woken)
