@@ -90,7 +90,7 @@ func Open(ctx context.Context, c Config) (*Node, error) { return openAs(ctx, c, 
 
 // openAs opens a node, which is a guest if guest names one.
 func openAs(ctx context.Context, c Config, guest string) (*Node, error) {
-	ceilings := c.ceilings()
+	ceilings, replaceAfterChosen := c.ceilings(), c.ReplaceAfter != 0
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {
 		return nil, fmt.Errorf("open node: %w", err)
@@ -103,6 +103,7 @@ func openAs(ctx context.Context, c Config, guest string) (*Node, error) {
 	n.life.done, n.life.opened, n.life.closed = make(chan struct{}), make(chan struct{}), make(chan struct{})
 	n.rt = base.NewRuntime(c.settings(ceilings), e, c.Logger, n.fail)
 	n.rt.Config.Guest = guest
+	n.rt.Config.ReplaceAfterChosen = replaceAfterChosen
 	n.callbacks.Init()
 	hostproc.Warn(membership.Dependencies(), n.rt.Log.Warn) // Before opening, because a warning may explain an error.
 	err = n.open(ctx)
@@ -119,6 +120,7 @@ func openAs(ctx context.Context, c Config, guest string) (*Node, error) {
 	n.start(n.net.pace.TimeRunQueue)
 	if !n.diskless() {
 		n.start(n.store.WatchPresence)
+		n.start(n.store.WatchLogs)
 		n.start(n.store.ReleaseMemory)
 	}
 	if !n.guest() {

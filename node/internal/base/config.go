@@ -55,6 +55,8 @@ type Config struct {
 	DrainTimeout    time.Duration
 	ReplaceAfter    time.Duration
 	StallTimeout    time.Duration
+
+	ReplaceAfterChosen bool // the user has set ReplaceAfter
 }
 
 // HasSeeds reports whether the node has been told where to look for other nodes.

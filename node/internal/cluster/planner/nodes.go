@@ -94,6 +94,8 @@ func (p *Planner) nodes(ctx context.Context, m *topology.Map, shards []place.Sha
 		case seen || x.State == place.Gone:
 		case !m.Away[id]:
 			x.State, err = place.Away, p.markAway(ctx, id, m.EarlierAbsence[id], replaceable(id, shards, proven))
+		case m.WaitingFor[id] && p.superseded(id, proven):
+			x.State, err = place.Gone, p.endWait(ctx, id)
 		case m.WaitingFor[id]:
 			x.State = place.Away
 		default:
