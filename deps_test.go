@@ -231,7 +231,7 @@ var levels = [][]string{
 	{"client/forward/legacy", "client/forward/shared"},
 	{"client/session", "client/feed", "client/forward", "client/call", "cluster/balance", "cluster/planner", "storage/backup", "client/ratelimit"},
 	{"cluster/reconcile", "cluster/departure"},
-	{"cluster/recovery", "cluster/upgrade"},
+	{"cluster/recovery", "cluster/upgrade", "cluster/verify"},
 	{"bridge"},
 }
 

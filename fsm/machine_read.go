@@ -142,12 +142,20 @@ func (m *Machine) Hash() (uint64, error) {
 	}
 	snap := m.db.NewSnapshot()
 	defer snap.Close()
+	return (&Snapshot{view: snap, gen: gen}).Hash(nil)
+}
+
+// Hash returns what [Machine.Hash] would have returned when the snapshot was prepared. If read is not nil,
+// it is called with the size of each record. It may block to limit the rate, and its error ends Hash.
+func (s *Snapshot) Hash(read func(bytes int) error) (uint64, error) {
 	h := xxhash.New()
 	var b []byte
-	err = eachRecord(snap, gen, func(suffix, value []byte) error {
+	err := eachRecord(s.view, s.gen, func(suffix, value []byte) error {
 		b = appendBytes(appendBytes(b[:0], suffix), value)
-		_, err := h.Write(b)
-		return err
+		if _, err := h.Write(b); err != nil || read == nil {
+			return err
+		}
+		return read(len(b))
 	})
 	return h.Sum64(), err
 }

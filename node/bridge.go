@@ -21,6 +21,7 @@ func init() {
 	bridge.OpenGuest = func(ctx context.Context, name string, c bridge.Config) (bridge.Node, error) {
 		return openAs(ctx, c.(Config), name)
 	}
+	bridge.Damage = func(x bridge.Node) (files, replicas int) { return x.(*Node).damage() }
 	bridge.Departure = func(x bridge.Node) *departure.Coordinator { return x.(*Node).departure }
 	bridge.OnHandOver = func(x bridge.Node, fn func(context.Context) error) (func(), error) {
 		return x.(*Node).hooks.handOver.add(fn)

@@ -15,6 +15,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/cluster/recovery"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 	"github.com/oarlock/oarlock/node/internal/cluster/upgrade"
+	"github.com/oarlock/oarlock/node/internal/cluster/verify"
 	"github.com/oarlock/oarlock/node/internal/shard"
 	"github.com/oarlock/oarlock/node/internal/storage/backup"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -28,6 +29,7 @@ type cluster struct {
 	backups    *backup.Server
 	renewer    *session.Renewer
 	upgrade    *upgrade.Service
+	verify     *verify.Service
 	balancer   *balance.Balancer
 	reconciler *reconcile.Reconciler
 	recovery   *recovery.Service
@@ -67,6 +69,7 @@ func (n *Node) newCluster(plan *wire.Plan) *cluster {
 	cl.upgrade = &upgrade.Service{
 		Runtime: n.rt, Peers: n.peers, Dir: n.dir, Cluster: cl.Cluster, Store: shardMap, System: cl.routers.Routers[0], Ask: n.Ask,
 	}
+	cl.verify = n.newVerifier(cl)
 	cl.backups = backup.NewServer(n.rt, n.store)
 	cl.renewer = session.NewRenewer(n.rt, cl.routers)
 	cl.balancer = balance.New(n.rt, n.peers, cl.shards, n.workers, n.net.fitness)

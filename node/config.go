@@ -252,6 +252,9 @@ type Config struct {
 	// changed secret or setting is thus checked only if the name changes too. If Release is empty, every new
 	// process waits. See docs/failing-work.md.
 	Release string
+	// NoDailyVerify turns off the automatic checks for damage: the scrub after the node's start, and the
+	// daily run of [Node.Verify]. Set it on all nodes, because a node still serves the checks of its peers.
+	NoDailyVerify bool
 	// MaxFormat holds the cluster at this format version, so that an upgrade can be rolled back.
 	// Zero means no limit: the cluster moves to a newer format once every node with replicas supports
 	// it. A format after 6 first waits for 72 hours, which include the time under this setting; see

@@ -193,7 +193,7 @@ func TestConfig_ValidateAll(t *testing.T) {
 
 // Every field of Config is tried with a wrong value, or cannot have one.
 func TestConfig_ValidateEveryField(t *testing.T) {
-	tried := map[string]bool{"Insecure": true, "Ephemeral": true, "TokensFromClock": true, "IgnoreFailingWork": true, "MaxFormat": true, "Logger": true, "Discover": true}
+	tried := map[string]bool{"Insecure": true, "Ephemeral": true, "TokensFromClock": true, "IgnoreFailingWork": true, "NoDailyVerify": true, "MaxFormat": true, "Logger": true, "Discover": true}
 	for _, b := range badConfigs() {
 		name, _, _ := strings.Cut(b.field, "[")
 		tried[name] = true

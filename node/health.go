@@ -23,7 +23,8 @@ const (
 	// VerdictHealthy means that every shard has an owner and all of its replicas.
 	VerdictHealthy Verdict = "healthy"
 	// VerdictDegraded means that every shard has an owner, but a node with replicas is down, is unfit,
-	// lags or has a disk problem, or some node reports a [Node.CertificateError], [Node.BadValues] or an
+	// lags, has a disk problem or has damage (see [Node.Verify]), or some
+	// node reports a [Node.CertificateError], [Node.BadValues] or an
 	// entity that is stuck. It also means that any node is [UnfitWork], or that all of the several keys
 	// of a task set keep failing, or all callbacks of a pool or of [Node.Own] on several nodes.
 	VerdictDegraded Verdict = "degraded"

@@ -167,6 +167,7 @@ func (n *Node) startClusterTasks(cl *cluster) {
 // startDiskTasks starts the goroutines that only a node with a directory needs.
 func (n *Node) startDiskTasks(cl *cluster, log *raftlog.Log) {
 	n.calls.Problems.Add(n.inodeProblems)
+	n.calls.Problems.Add(cl.verify.Problems)
 	n.start(func(ctx context.Context) { n.store.WatchStalls(ctx, n.onStall) })
 	n.start(func(ctx context.Context) {
 		n.store.WatchSpace(ctx, disk.SpaceHooks{Checked: n.onSpaceChecked, Compact: cl.shards.CompactLogs})
@@ -179,6 +180,7 @@ func (n *Node) startDiskTasks(cl *cluster, log *raftlog.Log) {
 	n.start(n.logLostCluster)
 	n.start(cl.backups.Run)
 	n.start(cl.upgrade.Run)
+	n.start(cl.verify.Run)
 	n.start(cl.reconciler.Run)
 	n.start(cl.recovery.Run)
 	n.start(cl.recovery.NotifyExpelled)

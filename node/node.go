@@ -21,6 +21,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/cluster/moves"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/cluster/planner"
+	"github.com/oarlock/oarlock/node/internal/cluster/verify"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/hostproc"
 	"github.com/oarlock/oarlock/node/internal/logbridge"
@@ -179,6 +180,9 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.moves = moves.NewRecorder(n.rt, n.cfg.Name, n.peers, n.dir, moveStore{n})
 	if _, err := n.Answer(moves.Topic, n.moves.Answer); err != nil {
+		return err
+	}
+	if _, err := n.Answer(verify.Topic, n.answerVerify); err != nil {
 		return err
 	}
 	if err := n.answerUpgradeTopics(); err != nil {

@@ -21,7 +21,7 @@ const (
 	// maxAskedForProblems limits the calls of one Health, because a bad value may affect every node.
 	maxAskedForProblems = 32
 	// unknownProblem stands for the problems of a node that was not asked or did not answer.
-	unknownProblem = "a certificate or a Live value is invalid, or an entity is stuck; the node's log has the details"
+	unknownProblem = "data is damaged, a certificate or a Live value is invalid, or an entity is stuck; the node's log has the details"
 )
 
 // ownProblems returns the problems that only this node can detect. The texts omit the errors of bad

@@ -68,6 +68,14 @@ func (s systemStore) CompareAndSwap(ctx context.Context, owner Token, key string
 	return err
 }
 
+// Update implements verify.Records.
+func (s systemStore) Update(ctx context.Context, key string, change func(old []byte) ([]byte, error)) error {
+	ctx, cancel := context.WithTimeout(ctx, s.n.rt.Timing().Request)
+	defer cancel()
+	_, err := s.n.systemShard().Update(ctx, key, change)
+	return err
+}
+
 // guarded returns a view of the system shard that is fenced by the ownership with that token.
 func (s systemStore) guarded(owner Token) *Shard {
 	v := s.n.systemShard()

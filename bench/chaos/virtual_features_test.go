@@ -106,10 +106,20 @@ func restores(v *virtualCluster) {
 	_, err := v.c.Node(1).Backup(v.t.Context(), &backup, nil)
 	v.must(err)
 	useTokens()
+	v.compareReplicas()
 	for range 2 {
 		v.restore(backup.Bytes())
 		useTokens()
 	}
+	v.compareReplicas()
+}
+
+// compareReplicas verifies the cluster until every shard has replicas to compare.
+func (v *virtualCluster) compareReplicas() {
+	v.c.Await("a comparison of all shards", func() bool {
+		time.Sleep(time.Second)
+		return v.members[0].client.Verify(v.t.Context()) == v.shards+1
+	})
 }
 
 // restore replaces the whole cluster.

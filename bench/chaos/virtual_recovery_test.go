@@ -34,6 +34,7 @@ func TestLostQuorum(t *testing.T) {
 				}
 				s.Faults = []schedule.Fault{fault("lost-quorum", func(x schedule.Target) { base = v.loseAndRecover(seed, x.Rand) }, nil)}
 				v.must(s.Run(t.Context()))
+				v.compareReplicas()
 			})
 			if base == 0 {
 				t.Error("the shard was not recovered")

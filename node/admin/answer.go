@@ -92,7 +92,8 @@ func turnedAway(resp *http.Response) bool {
 }
 
 func isChange(method, route string) bool {
-	return method != http.MethodGet && route != "backup" && route != planRecoveryRoute
+	onlyReads := route == "backup" || route == planRecoveryRoute || route == verifyRoute
+	return method != http.MethodGet && !onlyReads
 }
 
 // maybeDone marks the failure of a change whose answer was lost.

@@ -25,7 +25,7 @@ func routePermissions() map[string]admin.Permission {
 		admin.PermWrite:  "PUT record,DELETE record",
 		admin.PermOperate: "POST force-release,POST request-revoke,POST forget-job,POST drain,POST undrain,POST remove,POST set-replicas," +
 			"POST pause-schedule,POST resume-schedule,POST trigger-schedule,POST delete-schedule," +
-			"POST plan-recovery,POST recover,POST finish-upgrade," +
+			"POST plan-recovery,POST recover,POST finish-upgrade,POST verify," +
 			"PUT task,DELETE task,POST pause-task,POST resume-task,POST restart-task," +
 			"POST complete-job,POST complete-schedule,POST resume-jobs,POST discard-message,POST discard-messages",
 	})

@@ -76,6 +76,7 @@ func routes() []route {
 		{post, "set-replicas", PermOperate, "replicas", false, done((*call).setReplicas)},
 		{post, "finish-upgrade", PermOperate, "", false, done((*call).finishUpgrade)},
 
+		{post, verifyRoute, PermOperate, "", false, done((*call).verify)},
 		{post, planRecoveryRoute, PermOperate, "allow_empty backup", false, answer((*call).planRecovery)},
 		{post, recoverRoute, PermOperate, "confirmation allow_empty backup", false, done((*call).recoverShards)},
 		{post, "backup", PermBackup, "stale", false, done((*call).backup)},

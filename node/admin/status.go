@@ -43,6 +43,8 @@ type Status struct {
 	Recovered []node.RecoveredShard `json:"recovered,omitempty"`
 	// LastBackup is zero if there was no backup, or if the system shard does not answer.
 	LastBackup time.Time `json:"last_backup,omitzero"`
+	// LastVerified is [node.Node.LastVerified], or zero if the system shard does not answer.
+	LastVerified time.Time `json:"last_verified,omitzero"`
 	// Upgrade is nil if no newer format waits, or if the system shard does not answer.
 	Upgrade *Upgrade `json:"upgrade,omitempty"`
 	// Pending is [node.Status.Pending].
@@ -174,6 +176,7 @@ func (c *call) statusOf(h node.Health) Status {
 		ctx, cancel := context.WithTimeout(c.ctx(), bridge.Allow(c.node, systemPatience))
 		defer cancel()
 		s.LastBackup, _ = c.node.LastBackup(ctx) // The status is useful without it.
+		s.LastVerified, _ = c.node.LastVerified(ctx)
 		s.Upgrade = c.pendingUpgrade(ctx)
 	}
 	for _, shard := range h.Shards[min(1, len(h.Shards)):] {

@@ -81,6 +81,9 @@ func (s *stream) status(st admin.Status) {
 		if st.Failover > 0 && st.FailureTolerance > 0 {
 			s.line("Failover: within %v (%v) after a process crashes", st.Failover.Duration(), cmp.Or(st.FailoverCause, "calm"))
 		}
+		if !st.LastVerified.IsZero() {
+			s.line("Verified: %v", date(st.LastVerified))
+		}
 		if !st.LastBackup.IsZero() {
 			s.line("Backup:   %v", date(st.LastBackup))
 		}

@@ -151,6 +151,15 @@ groups:
           summary: The node's certificate or its renewal is unusable.
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockcertificateproblem
 
+      - alert: OarlockDamageFound
+        expr: oarlock_damage > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The node has a damaged file, or a replica that differs from the others.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockdamagefound
+
       - alert: OarlockCallsFailing
         expr: |
           sum by (cluster, namespace, job, instance) (rate(oarlock_call_failures_total[5m]))

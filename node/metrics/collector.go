@@ -93,6 +93,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 		s.collect(ch)
 	}
 	view := local{Status: c.n.Status(), Stats: c.n.Stats(), badValues: c.n.BadValues(), certificate: c.n.CertificateError()}
+	view.damagedFiles, view.differentReplicas = bridge.Damage(c.n)
 	view.failures = failedWorkOf(c.n)
 	view.sets = bridge.Of(c.n).Work.Summaries()
 	view.tasks = c.taskSets.read(c.n)

@@ -28,3 +28,8 @@ func badValues(v local, emit emitFunc) {
 		emit(1, strconv.Itoa(bad.Shard), printable.Quote(bad.Key))
 	}
 }
+
+func damage(v local, emit emitFunc) {
+	emit(float64(v.damagedFiles), "file")
+	emit(float64(v.differentReplicas), "replica")
+}

@@ -20,6 +20,8 @@ type local struct {
 	failures    []failedWork
 	sets        []work.Summary
 	tasks       []bridge.TaskStats
+
+	damagedFiles, differentReplicas int
 }
 
 // A statusFamily is a metric that is computed from the node's own memory.
@@ -65,6 +67,7 @@ func statusFamilies() []statusFamily {
 		{gauge("oarlock_member_unfit", "1 for each running node that is unfit for work.", "member", "reason"), unfitMembers},
 		{gauge("oarlock_live_value_invalid", "1 for each record that a Live value on this node refuses.", "shard", "key"), badValues},
 		single(gauge("oarlock_certificate_problem", "1 while the node's certificate or its renewal is unusable."), func(v local) float64 { return oneIf(v.certificate != nil) }),
+		{gauge("oarlock_damage", "Damaged files of this node, and its replicas that differ from the others.", "kind"), damage},
 		single(gauge("oarlock_insecure", "1 if the node accepts plaintext."), func(v local) float64 { return oneIf(v.Insecure) }),
 		single(gauge("oarlock_jobs_held", "1 while jobs are held after a restore or a recovery."), func(v local) float64 { return oneIf(v.JobsHeld) }),
 		single(gauge("oarlock_format_version", "The cluster's format version."), func(v local) uint32 { return v.FormatInUse }),

@@ -53,6 +53,8 @@ type Parts struct {
 var (
 	// Of returns the parts of a node.
 	Of func(Node) Parts
+	// Damage counts the node's damaged files, and its replicas that differ from the others.
+	Damage func(Node) (files, replicas int)
 	// OpenGuest is node.Open for a guest. See base.Config.Guest.
 	OpenGuest func(ctx context.Context, name string, c Config) (Node, error)
 	// Remaining returns for how long the cluster is certain to keep a session. The result is negative

@@ -33,6 +33,7 @@ func TestMixed_UpgradeAndRollback(t *testing.T) {
 				load.Roll(c.Kill, release, nil)
 				checkRolledBack()
 				load.Verify()
+				wantEqualHashes(t, c)
 				return
 			}
 			hold := rig.Config{"MaxFormat": status.Format}

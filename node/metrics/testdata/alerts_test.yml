@@ -374,6 +374,19 @@ tests:
               summary: The value of rate is invalid, so nodes may use different values.
               runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocklivevalueinvalid
 
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_damage{job="a",instance="a1",kind="file"}', values: '2x5'}
+      - {series: 'oarlock_damage{job="a",instance="a1",kind="replica"}', values: '0x5'}
+    alert_rule_test:
+      - alertname: OarlockDamageFound
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, kind: file, severity: critical}
+            exp_annotations:
+              summary: The node has a damaged file, or a replica that differs from the others.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockdamagefound
+
   # In job b, a renewal has replaced only one of its files so far.
   - interval: 1m
     input_series:

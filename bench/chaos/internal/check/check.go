@@ -46,6 +46,7 @@ func All(h history.Events) (results []Result) {
 		{"true listings", listings},
 		{"entity sums", entitySums},
 		{"bank sums", bankSums},
+		{"equal replicas", equalReplicas},
 		{"availability", availability},
 		{"recovery", recovery},
 		{"no election storm", storms},
@@ -60,6 +61,16 @@ func All(h history.Events) (results []Result) {
 
 func (r *Result) failf(at time.Duration, format string, args ...any) {
 	r.Violations = append(r.Violations, Violation{at, fmt.Sprintf(format, args...)})
+}
+
+// equalReplicas checks that no verification found damage.
+func equalReplicas(h history.Events, r *Result) {
+	for _, e := range h.Of(history.Verified) {
+		r.Checked++
+		if e.Note != "" {
+			r.failf(e.Start, "node %d found damage: %s", e.Node, e.Note)
+		}
+	}
 }
 
 // recovery checks that all activities made progress after each healing, and that no node stopped

@@ -38,6 +38,9 @@ const (
 	// number of its completions.
 	CronStatus Kind = "cron status"
 
+	// Verified says that replicas were scrubbed and compared. Note has the findings.
+	Verified Kind = "verified"
+
 	// Progress says that activity Name completed a round that began at Start. The Log keeps only
 	// the latest time of each activity.
 	Progress Kind = "progress"

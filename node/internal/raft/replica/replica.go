@@ -54,6 +54,8 @@ type Store interface {
 type Replica struct {
 	// OnApplied, if set before Open, gets the size in bytes of the entries of each Update.
 	OnApplied func(size int)
+	// Markers may be replaced before Open.
+	Markers *Markers
 
 	db             *pebble.DB
 	shard, replica uint64
@@ -83,7 +85,7 @@ var _ sm.IOnDiskStateMachine = (*Replica)(nil)
 
 // New returns the state of (shard, replica) in db, which is that of store.
 func New(db *pebble.DB, shard, replica uint64, o fsm.Options, store Store, obs Observer) *Replica {
-	return &Replica{db: db, shard: shard, replica: replica, options: o, store: store, observer: obs}
+	return &Replica{Markers: &Markers{}, db: db, shard: shard, replica: replica, options: o, store: store, observer: obs}
 }
 
 // write runs a call that writes to the database, and records the store's mark afterwards.
@@ -114,6 +116,18 @@ func (r *Replica) Update(entries []sm.Entry) ([]sm.Entry, error) {
 	if r.machine == nil {
 		return entries, nil
 	}
+	for rest := entries; len(rest) > 0; {
+		n, markers := r.Markers.next(rest)
+		r.apply(rest[:n])
+		for _, marker := range markers {
+			r.pinFor(marker)
+		}
+		rest = rest[n:]
+	}
+	return entries, nil
+}
+
+func (r *Replica) apply(entries []sm.Entry) {
 	r.lag.mu.Lock()
 	defer r.lag.mu.Unlock()
 	in, size := make([]fsm.Entry, len(entries)), 0
@@ -137,19 +151,16 @@ func (r *Replica) Update(entries []sm.Entry) ([]sm.Entry, error) {
 	}
 	if err != nil {
 		r.halted(fmt.Errorf("apply to shard %d: %w", r.shard, err))
-		return entries, nil
+		return
 	}
 	r.laggedLocked()
 	if r.OnApplied != nil {
 		r.OnApplied(size)
 	}
-	if len(entries) > 0 {
-		r.store.Applied(r.shard, r.replica, entries[len(entries)-1].Index)
-	}
+	r.store.Applied(r.shard, r.replica, entries[len(entries)-1].Index)
 	if keep, due := r.tail.cut(r.size); due {
 		r.observer.LogGrew(keep)
 	}
-	return entries, nil
 }
 
 // halted reports err and blocks dragonboat's worker until all replicas have stopped. If the worker

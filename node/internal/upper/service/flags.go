@@ -57,6 +57,7 @@ func NewFlags() *Flags {
 	f.DurationVar(&c.ElectionTimeout, "election-timeout", 0, "how long a Raft leader may be silent (default 1s, and more while most nodes are slow)")
 	f.DurationVar(&c.MaxOwnerLease, "max-owner-lease", 0, "ceiling of the lease while most nodes are slow (default 15s)")
 	f.DurationVar(&c.OwnerLease, "owner-lease", 0, "lease of a shard's owner (default 0.8 election timeouts)")
+	f.BoolVar(&c.NoDailyVerify, "no-daily-verify", false, "do not look for damage after the start and once a day")
 	f.DurationVar(&c.ReplaceAfter, "replace-after", 0, "rebuild the replicas of a node that is absent this long (default 5m)")
 	f.DurationVar(&c.StallTimeout, "stall-timeout", 0, "how long the disk may hang (default 5s)")
 	f.DurationVar(&o.ShutdownTimeout, "shutdown-timeout", DefaultShutdownTimeout, "limit of the graceful shutdown")

@@ -1,0 +1,57 @@
+package verify
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Only samples of one index are compared, and only a majority of all replicas says which copy is good.
+func TestJudge(t *testing.T) {
+	for name, c := range map[string]struct {
+		samples  string // each has an index and a hash
+		replicas int
+		want     string
+	}{
+		"Equal":           {"1a 1a 1a", 3, "good good good"},
+		"Outvoted":        {"1a 1b 1a", 3, "good different good"},
+		"OtherIndex":      {"1a 2b 1a", 3, "good skipped good"},
+		"Tie":             {"1a 1b", 3, "undecided undecided"},
+		"AllDiffer":       {"1a 1b 1c", 3, "undecided undecided undecided"},
+		"EqualMinority":   {"1a 1a", 5, "compared compared"},
+		"PluralityOfFive": {"1a 1a 1b", 5, "undecided undecided undecided"},
+	} {
+		var samples []sample
+		for i, s := range strings.Fields(c.samples) {
+			samples = append(samples, sample{replicaID{Replica: uint64(i)}, uint64(s[0]), uint64(s[1])})
+		}
+		v := judge(samples, c.replicas)
+		got := slices.Repeat([]string{"skipped"}, len(samples))
+		for _, id := range v.compared {
+			got[id.Replica] = "compared"
+		}
+		for _, id := range v.good {
+			got[id.Replica] = "good"
+		}
+		for _, d := range v.different {
+			got[d.Replica] = map[bool]string{false: "different", true: "undecided"}[d.NoMajority]
+		}
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%s: got %v, want %s", name, got, c.want)
+		}
+	}
+}
+
+// A check is due after a day, and a date from a wrong clock does not postpone it for long.
+func TestRecord_Due(t *testing.T) {
+	now := time.Now()
+	for age, want := range map[time.Duration]bool{-time.Minute: false, 23 * time.Hour: false, period - time.Minute: true, -30 * period: true} {
+		if got := (record{Ended: now.Add(-age)}).due(now); got != want {
+			t.Errorf("after %v: got %v, want %v", age, got, want)
+		}
+	}
+	if !decodeRecord([]byte("{")).due(now) {
+		t.Error("no check is due after an unreadable record")
+	}
+}

@@ -1,0 +1,14 @@
+// Package verify looks for damage while good copies still exist. It only reports: it repairs nothing,
+// moves nothing and fails no probe.
+//
+// Any node can coordinate a check. It starts jobs on the nodes with replicas, and polls them:
+//
+//  1. Each node scrubs its files, and remembers the damage until its next scrub.
+//  2. For one shard at a time, the replicas expect a random marker. The coordinator commits an operation
+//     that contains the marker and changes nothing. Each replica hashes its state as of that entry.
+//  3. The replicas that differ twice are stored in the system shard, so a restart does not clear them.
+//     Each node reports those that it runs.
+//
+// Hashing reads through the database, where a damaged table would fail the node. Only nodes whose scrub
+// has just passed are therefore compared. Older releases do not answer, and ignore the record.
+package verify

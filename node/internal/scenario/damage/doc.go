@@ -1,0 +1,2 @@
+// Package damage tests clusters whose files or replicas are damaged.
+package damage

@@ -1,0 +1,98 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"syscall"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/sstable/block"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// CheckTable verifies the checksums of a table's footer and blocks. It bypasses Pebble's cache
+// and the guard, so damage does not fail the store; IsDamage recognizes the error.
+//
+// CheckTable calls read after each block. If read returns false, CheckTable stops and returns nil.
+func CheckTable(disk vfs.FS, uses *Uses, name string, read func(bytes int) bool) error {
+	use := uses.Begin()
+	table, err := openTable(disk, name)
+	use.End()
+	if err != nil {
+		return tableError(disk.PathBase(name), err)
+	}
+	defer table.reader.Close()
+	var buf []byte
+	for _, h := range table.blocks {
+		n := int(h.Length) + block.TrailerLen
+		buf = slices.Grow(buf[:0], n)[:n]
+		use := uses.Begin()
+		_, err := table.file.ReadAt(buf, int64(h.Offset))
+		use.End()
+		if err == nil {
+			err = block.ValidateChecksum(table.reader.BlockReader().ChecksumType(), buf, h)
+		}
+		if err != nil {
+			return tableError(disk.PathBase(name), err)
+		}
+		if !read(n) {
+			break
+		}
+	}
+	return nil
+}
+
+// tableError takes every error for damage that does not come from the operating system.
+func tableError(name string, err error) error {
+	if errors.As(err, new(syscall.Errno)) {
+		return fmt.Errorf("table %s: %w", name, err)
+	}
+	return fmt.Errorf("%w: table %s: %w", ErrDamaged, name, err)
+}
+
+type openedTable struct {
+	file   vfs.File
+	reader *sstable.Reader // owns file
+	blocks []block.Handle
+}
+
+// openTable reads and verifies the footer and the indexes.
+func openTable(disk vfs.FS, name string) (openedTable, error) {
+	f, err := disk.Open(name)
+	if err != nil {
+		return openedTable{}, err
+	}
+	dropPageCache(f)
+	readable, err := sstable.NewSimpleReadable(f)
+	if err != nil {
+		return openedTable{}, errors.Join(err, f.Close())
+	}
+	options := &pebble.Options{}
+	options.EnsureDefaults()
+	reader, err := sstable.NewReader(context.Background(), readable, options.MakeReaderOptions())
+	if err != nil {
+		return openedTable{}, errors.Join(err, f.Close())
+	}
+	layout, err := reader.Layout()
+	if err != nil {
+		return openedTable{}, errors.Join(err, reader.Close())
+	}
+	return openedTable{f, reader, blocksOf(layout)}, nil
+}
+
+// blocksOf lists the blocks of a table. Pebble's own ValidateBlockChecksums leaves out the value blocks,
+// and cannot be paced.
+func blocksOf(l *sstable.Layout) (all []block.Handle) {
+	for _, b := range l.Data {
+		all = append(all, b.Handle)
+	}
+	for _, b := range l.Filter {
+		all = append(all, b.Handle)
+	}
+	all = slices.Concat(all, l.Index, l.ValueBlock)
+	all = append(all, l.TopIndex, l.RangeDel, l.RangeKey, l.ValueIndex, l.BlobReferenceIndex, l.Properties, l.MetaIndex)
+	return slices.DeleteFunc(all, func(h block.Handle) bool { return h.Length == 0 })
+}
