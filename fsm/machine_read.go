@@ -150,14 +150,28 @@ func (m *Machine) Hash() (uint64, error) {
 func (s *Snapshot) Hash(read func(bytes int) error) (uint64, error) {
 	h := xxhash.New()
 	var b []byte
-	err := eachRecord(s.view, s.gen, func(suffix, value []byte) error {
-		b = appendBytes(appendBytes(b[:0], suffix), value)
-		if _, err := h.Write(b); err != nil || read == nil {
-			return err
+	// An iterator keeps all tables of the database on the disk, so a slow reader needs a new one at times.
+	const bytesPerIterator = 4 << 20
+	for next := s.gen.key(nil, kindApplied+1); next != nil; {
+		from, size := next, 0
+		next = nil
+		err := eachBetween(s.view, from, s.gen.end(), func(suffix, value []byte) error {
+			if size >= bytesPerIterator {
+				next = append(s.gen.key(nil, suffix[0]), suffix[1:]...)
+				return errStopScan
+			}
+			b = appendBytes(appendBytes(b[:0], suffix), value)
+			size += len(b)
+			if _, err := h.Write(b); err != nil || read == nil {
+				return err
+			}
+			return read(len(b))
+		})
+		if err != nil {
+			return 0, err
 		}
-		return read(len(b))
-	})
-	return h.Sum64(), err
+	}
+	return h.Sum64(), nil
 }
 
 func (st *state) view(s *session) Session {

@@ -233,7 +233,7 @@ type Config struct {
 	DrainTimeout time.Duration
 	// ReplaceAfter is how long a node may be absent before its replicas are rebuilt on other nodes,
 	// 10 s to 30 days. It should be longer than a restart takes. Zero means 5 min, or until a node
-	// with the same Name and an empty directory has run for 30 s.
+	// with the same Name and an empty directory has run for 30 s in its first start.
 	//
 	// Absences add up if they are less than 2 min apart, or less than half of ReplaceAfter if that
 	// is shorter. A new replica that has not caught up within ReplaceAfter is tried on another

@@ -180,6 +180,7 @@ func (n *Node) startDiskTasks(cl *cluster, log *raftlog.Log) {
 	n.start(n.logLostCluster)
 	n.start(cl.backups.Run)
 	n.start(cl.upgrade.Run)
+	n.start(cl.verify.Recall)
 	n.start(cl.verify.Run)
 	n.start(cl.reconciler.Run)
 	n.start(cl.recovery.Run)

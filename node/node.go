@@ -121,7 +121,7 @@ func openAs(ctx context.Context, c Config, guest string) (*Node, error) {
 	n.start(n.net.pace.TimeRunQueue)
 	if !n.diskless() {
 		n.start(n.store.WatchPresence)
-		n.start(n.store.WatchLogs)
+		n.start(func(ctx context.Context) { n.store.WatchLogs(ctx, n.calls.Problems.Changed.Notify) })
 		n.start(n.store.ReleaseMemory)
 	}
 	if !n.guest() {

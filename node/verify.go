@@ -72,7 +72,8 @@ func (n *Node) Verify(ctx context.Context, o *VerifyOptions) (VerifyReport, erro
 }
 
 // LastVerified returns when the cluster's last daily check or [Node.Verify] ended, whatever it found. It
-// returns the zero time if there was none. Its errors are those of [Shard.Get].
+// returns the zero time if there was none. A check that had to skip every shard does not count. Its
+// errors are those of [Shard.Get].
 func (n *Node) LastVerified(ctx context.Context) (time.Time, error) {
 	ended, err := verify.LastCheck(ctx, systemStore{n})
 	if err != nil {

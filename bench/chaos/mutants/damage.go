@@ -25,7 +25,7 @@ func damageMutants() []mutant {
 		to:   "",
 	}, {
 		name: "other-history-gets-votes", pkg: host, testPkg: scenarios, run: "TestRestoredMajority_SameTerm", check: "NoLeader",
-		from: "return a.reusesTerm(&m, h.c.Log)",
+		from: "return h.differs(&m, raftnet.NamedEntry(&m))",
 		to:   "return false",
 	}}
 }

@@ -19,14 +19,17 @@ type anchor struct {
 	replica     uint64
 	index, term uint64
 	startTerm   uint64 // leaders of earlier terms may lack the entry
-	last        uint64 // the index of the last entry at the start; later entries came from a checked leader
 	diverged    atomic.Bool
 }
 
-// contradicts reports whether m shows that its sender has another entry at the anchor's index.
+// contradicts reports whether m shows that its sender has another entry at the anchor's index, or none.
 func (a *anchor) contradicts(m *pb.Message) bool {
 	if m.Type != pb.Replicate || m.Term < a.startTerm {
 		return false
+	}
+	// The message was written to this process, so the anchor was committed by then.
+	if last := raftnet.LeadersLastIndex(m); last != 0 && last < a.index {
+		return true
 	}
 	// Terms never decrease along a log.
 	conflicts := func(e pb.Entry) bool {
@@ -36,28 +39,38 @@ func (a *anchor) contradicts(m *pb.Message) bool {
 	return previous.Term != 0 && conflicts(previous) || slices.ContainsFunc(m.Entries, conflicts)
 }
 
-// reusesTerm reports whether an append or a vote shows that its sender has another proposal under the index
-// and term of an entry in the replica's log. One proposal is enough, so it reads at most one entry.
-func (a *anchor) reusesTerm(m *pb.Message, log raftnet.EntryReader) bool {
-	theirs := raftnet.NamedEntry(m)
-	if theirs.Index > a.last {
+// differs reports whether the receiver of m has another proposal under the index and term of e.
+func (h *Host) differs(m *pb.Message, e pb.Entry) bool {
+	if e.Key == 0 {
 		return false
 	}
-	for _, e := range m.Entries {
-		if e.Key != 0 && e.Index <= a.last && e.Term <= a.startTerm {
-			theirs = e
-		}
-	}
-	if theirs.Key == 0 {
-		return false
-	}
-	ours := log.EntryAt(m.ShardID, m.To, theirs.Index)
-	return ours.Term == theirs.Term && ours.Key != theirs.Key
+	ours := h.c.Log.EntryAt(m.ShardID, m.To, e.Index)
+	return ours.Term == e.Term && ours.Key != e.Key
 }
 
-// setAnchor reads the anchor of a replica that is about to start. An empty replica has none.
+// reusesTerm reports whether m is an append from a leader whose history has other entries in the same term.
+// Only an append that overlaps the replica's log needs a read.
+func (h *Host) reusesTerm(m *pb.Message) bool {
+	if m.Type != pb.Replicate {
+		return false
+	}
+	term, _ := h.c.Log.Durable(m.ShardID, m.To)
+	last := h.c.Log.Last(m.ShardID, m.To)
+	if m.Term < term || len(m.Entries) == 0 && m.LogIndex < last {
+		return false
+	}
+	var overlap pb.Entry
+	for _, e := range m.Entries {
+		if e.Key != 0 && e.Index <= last && e.Term <= term {
+			overlap = e
+		}
+	}
+	return h.differs(m, raftnet.NamedEntry(m)) || h.differs(m, overlap)
+}
+
+// setAnchor reads the anchor of a replica that is about to start. That of an empty replica has index 0.
 func (h *Host) setAnchor(shard, replica uint64) error {
-	h.anchors.Delete(shard)
+	h.anchors.Store(shard, &anchor{replica: replica})
 	committed := h.c.Log.Committed(shard, replica)
 	if committed == 0 || h.c.Stored == nil {
 		return nil
@@ -66,7 +79,7 @@ func (h *Host) setAnchor(shard, replica uint64) error {
 	if err != nil {
 		return err
 	}
-	a := &anchor{replica: replica, index: max(committed, applied), last: h.c.Log.LastEntry(shard, replica).Index}
+	a := &anchor{replica: replica, index: max(committed, applied)}
 	a.startTerm, _ = h.c.Log.Durable(shard, replica)
 	a.term, err = h.c.Log.TermAt(shard, replica, a.index)
 	if a.term != 0 {
@@ -87,9 +100,9 @@ func (h *Host) diverged(m pb.Message) bool {
 		return true
 	}
 	if raftnet.IsVote(&m) { // A vote does not show which of the two histories the majority has.
-		return a.reusesTerm(&m, h.c.Log)
+		return h.differs(&m, raftnet.NamedEntry(&m))
 	}
-	differs := a.contradicts(&m) || m.Type == pb.Replicate && a.reusesTerm(&m, h.c.Log)
+	differs := a.contradicts(&m) || h.reusesTerm(&m)
 	if differs && !a.diverged.Swap(true) {
 		h.c.Logger.Error("replica has diverged from its shard and is no longer used, probably because the nodes' directories are copies from different times: "+
 			"give such nodes empty directories, one at a time", "shard", m.ShardID, "replica", m.To)

@@ -18,6 +18,8 @@ func TestAnchor_Contradicts(t *testing.T) {
 		"DeposedLeader":    {pb.Message{Term: 4, LogIndex: 120, LogTerm: 4}, false},
 		"NewerTermEarlier": {pb.Message{Term: 6, LogIndex: 90, LogTerm: 5, Entries: []pb.Entry{{Index: 91, Term: 6}}}, true},
 		"OtherTermThere":   {pb.Message{Term: 7, LogIndex: 100, LogTerm: 6}, true},
+		"LogEndsThere":     {pb.Message{Term: 6, LogIndex: 90, LogTerm: 5, Hint: 100}, false},
+		"LogEndsEarlier":   {pb.Message{Term: 6, LogIndex: 90, LogTerm: 5, Hint: 99}, true},
 		"OlderTermLater":   {pb.Message{Term: 7, LogIndex: 120, LogTerm: 4}, true},
 	} {
 		c.m.Type = pb.Replicate

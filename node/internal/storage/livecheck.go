@@ -107,5 +107,5 @@ func (c *LiveCheck) path(e extent) string { return c.disk.PathJoin(c.dir, e.name
 // descriptors, for example, does not.
 func IsDamage(err error) bool {
 	isCause := func(cause error) bool { return errors.Is(err, cause) }
-	return slices.ContainsFunc([]error{ErrDamaged, fs.ErrNotExist, syscall.EIO, syscall.EBADMSG}, isCause)
+	return slices.ContainsFunc([]error{ErrDamaged, fs.ErrNotExist, syscall.EIO, syscall.EBADMSG, errCorruptFS}, isCause)
 }

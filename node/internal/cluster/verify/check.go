@@ -57,7 +57,7 @@ func (s *Service) Check(ctx context.Context, onProgress func(Progress)) (Report,
 		return Report{}, context.Cause(ctx)
 	}
 	c.finishReport()
-	if err := s.store(ctx, c.report.Ended, c.verdict); err != nil {
+	if err := s.store(ctx, c.report, c.verdict); err != nil {
 		c.report.Skipped = append(c.report.Skipped, fmt.Sprintf("the result may not be stored: %v", err))
 	}
 	eachJob(scrubs, func(j *remoteJob) {

@@ -135,6 +135,9 @@ func (s *Service) hash(ctx context.Context, pinned <-chan *fsm.Snapshot) (result
 		defer state.Close()
 		pace := s.pacer(ctx)
 		hash, err := state.Hash(func(bytes int) error {
+			if s.Disk.Low() { // The pinned state keeps deleted data on the disk.
+				return errors.New("its disk is nearly full")
+			}
 			pace(bytes)
 			return ctx.Err()
 		})

@@ -91,13 +91,16 @@ func (s *Service) reload(ctx context.Context) (record, error) {
 }
 
 // store records the result of a check. An earlier difference stays until its replica is gone, or has been
-// compared again.
-func (s *Service) store(ctx context.Context, ended time.Time, v verdict) error {
+// compared again. A check that had to skip every shard does not count.
+func (s *Service) store(ctx context.Context, r Report, v verdict) error {
+	if r.ShardsCompared == 0 && len(r.Skipped) > 0 {
+		return nil
+	}
 	return s.Records.Update(ctx, recordKey, func(old []byte) ([]byte, error) {
 		earlier := slices.DeleteFunc(decodeRecord(old).Different, func(d difference) bool {
 			return !s.exists(d.replicaID) || v.differs(d.replicaID) || slices.Contains(v.good, d.replicaID)
 		})
-		return json.Marshal(record{Ended: ended.UTC(), Different: append(earlier, v.different...)})
+		return json.Marshal(record{Ended: r.Ended.UTC(), Different: append(earlier, v.different...)})
 	})
 }
 

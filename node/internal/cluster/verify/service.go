@@ -2,6 +2,7 @@ package verify
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -21,7 +22,7 @@ const (
 	// tick is how often a node looks whether a scrub or a check is due.
 	tick = time.Hour
 
-	runbook = "see https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockdamagefound"
+	runbook = "take a backup before you stop a node, and see https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockdamagefound"
 )
 
 // Config has the parts of a node that a Service uses.
@@ -54,13 +55,25 @@ type Service struct {
 	different  []difference  // of this node's replicas
 }
 
-// New returns a service that answers and coordinates checks. A node with a directory also calls Run.
+// New returns a service that answers and coordinates checks. Only a node with a directory runs it.
 func New(c Config) *Service {
 	s := &Service{Config: c, jobs: map[string]*job{}, scrubbedAt: -period}
 	s.coordinating.Init()
 	s.scrubbing.Init()
 	s.reloading.Init()
 	return s
+}
+
+// Recall reads which of this node's replicas differed before its restart. It tries until ctx ends.
+func (s *Service) Recall(ctx context.Context) {
+	if s.Runtime.ID.Incarnation == 1 {
+		return
+	}
+	for pause := time.Second; syncx.Sleep(ctx, pause); pause = syncx.Backoff(pause, time.Second, time.Minute) {
+		if _, err := s.reload(ctx); err == nil || errors.Is(err, errNoReplica) {
+			return
+		}
+	}
 }
 
 // Run scrubs this node's files a minute after its start and then daily, until ctx ends. While the node
@@ -146,6 +159,9 @@ func (s *Service) findings() (damaged []string, different []difference) {
 		if rep := s.Routers[d.Shard].Local.Replica(); rep != nil && rep.ID == d.Replica {
 			different = append(different, d)
 		}
+	}
+	if len(s.damaged) == 0 {
+		return s.Disk.MetadataDamage(), different
 	}
 	return s.damaged, different
 }

@@ -58,15 +58,6 @@ func (l *Log) EntryAt(shard, replica, index uint64) pb.Entry {
 	return pb.Entry{Index: index, Term: found[0].Term, Key: found[0].Key}
 }
 
-// LastEntry is EntryAt for the replica's last entry.
-func (l *Log) LastEntry(shard, replica uint64) pb.Entry {
-	h := l.cached(shard, replica)
-	if h == nil {
-		return pb.Entry{}
-	}
-	return l.EntryAt(shard, replica, h.next-1)
-}
-
 // noteTerm notes that e has become the last entry.
 func (h *logState) noteTerm(e *pb.Entry) {
 	h.lastKey = e.Key

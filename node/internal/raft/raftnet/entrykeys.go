@@ -15,6 +15,10 @@ func NamedEntry(m *pb.Message) pb.Entry {
 	return pb.Entry{Index: m.LogIndex, Term: m.LogTerm, Key: m.HintHigh}
 }
 
+// LeadersLastIndex returns where the sender's saved log ended when an append was written, or 0. It reveals a
+// shorter history to a replica that has compacted the entries that differ.
+func LeadersLastIndex(m *pb.Message) uint64 { return m.Hint }
+
 // IsVote reports whether m grants a vote or a pre-vote.
 func IsVote(m *pb.Message) bool {
 	return (m.Type == pb.RequestVoteResp || m.Type == pb.RequestPreVoteResp) && !m.Reject
@@ -24,7 +28,7 @@ func IsVote(m *pb.Message) bool {
 // may read the disk.
 type EntryReader interface {
 	EntryAt(shard, replica, index uint64) pb.Entry
-	LastEntry(shard, replica uint64) pb.Entry
+	Last(shard, replica uint64) uint64
 }
 
 // entryKeys adds the keys to the messages of one connection.
@@ -41,13 +45,14 @@ func (k *entryKeys) addTo(m *pb.Message) {
 	switch {
 	case k.log == nil:
 	case m.Type == pb.Replicate:
+		m.Hint = k.log.Last(m.ShardID, m.From)
 		m.HintHigh = k.previous(m)
 		if len(m.Entries) > 0 {
 			last := &m.Entries[len(m.Entries)-1]
 			k.sent[m.ShardID] = [2]sentEntry{{m.From, m.LogIndex, m.LogTerm, m.HintHigh}, {m.From, last.Index, last.Term, last.Key}}
 		}
 	case IsVote(m):
-		last := k.log.LastEntry(m.ShardID, m.From)
+		last := k.log.EntryAt(m.ShardID, m.From, k.log.Last(m.ShardID, m.From))
 		m.LogIndex, m.LogTerm, m.HintHigh = last.Index, last.Term, last.Key
 	}
 }

@@ -38,7 +38,7 @@ type Config struct {
 	// would panic. Lacks must not block.
 	Lacks func(shard, replica, index uint64) bool
 	// Diverged, if set, reports whether a message is for a local replica whose committed entries differ
-	// from the sender's. The message is then dropped. Diverged may read the disk just after a start.
+	// from the sender's. The message is then dropped. Diverged reads the disk only for rare messages.
 	Diverged func(m pb.Message) bool
 	// Entries, if set, supplies the entries that outgoing messages name; see NamedEntry.
 	Entries EntryReader

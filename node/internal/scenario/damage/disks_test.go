@@ -64,23 +64,29 @@ func TestRestoredMajority_SameTerm(t *testing.T) {
 		kept int
 		// The majority elects another leader, or has none, when the third node returns.
 		elects, leaderless bool
+		snapshotEntries    uint64
+		keepsRunning       bool // the third node, behind a partition
 	}{
 		"ShorterLog":           {kept: 5},
 		"LongerLog":            {kept: 2 * lost},
 		"LaterLeader":          {kept: 2 * lost, elects: true},
 		"LaterLeaderEqualLogs": {kept: lost, elects: true},
+		"CompactedLog":         {kept: 2, snapshotEntries: 10},
+		"NeverRestarted":       {kept: 2 * lost, keepsRunning: true},
 		"NoLeader":             {kept: 5, leaderless: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			harness.Run(t, 3, &nodetest.Options{Env: hideHashes}, func(t *testing.T, c *nodetest.Cluster) {
+			harness.Run(t, 3, &nodetest.Options{Env: hideHashes, SnapshotEntries: x.snapshotEntries}, func(t *testing.T, c *nodetest.Cluster) {
 				// reach leaves the given nodes' history in a term that no earlier election can have passed.
 				term := c.Term(1, 0) + 5
 				reach := func(term uint64, nodes ...int) {
 					for {
 						owner := c.AwaitOwner(1)
 						c.PinOwner(1, owner)
-						if c.Term(1, owner) >= term {
+						if got := c.Term(1, owner); got == term {
 							return
+						} else if got > term {
+							t.Fatalf("got term %d, want %d", got, term)
 						}
 						next := nodes[(slices.Index(nodes, owner)+1)%len(nodes)]
 						c.PinOwner(1, next)
@@ -94,9 +100,13 @@ func TestRestoredMajority_SameTerm(t *testing.T) {
 					harness.MustPut(t, c.Node(0).ShardAt(1), "k0", "lost")
 				}
 				time.Sleep(time.Second)
-				for i := range 3 {
-					c.Close(2 - i)
+				if x.keepsRunning {
+					c.Isolate(2)
+				} else {
+					c.Close(2)
 				}
+				c.Close(0)
+				c.Close(1)
 				time.Sleep(20 * time.Second)
 				c.Freeze(0) // Tokens go back with the disks. nodetest does not judge them while a clock stands.
 				c.RestartAt(first, c.Addr(0))
@@ -112,7 +122,12 @@ func TestRestoredMajority_SameTerm(t *testing.T) {
 				if x.leaderless {
 					c.Close(owner)
 				}
-				c.Restart(2)
+				if x.keepsRunning {
+					c.Heal()
+					time.Sleep(20 * time.Second)
+				} else {
+					c.Restart(2)
+				}
 				time.Sleep(10 * time.Second)
 				if x.leaderless {
 					c.Restart(owner)

@@ -151,6 +151,20 @@ func TestLostLogs(t *testing.T) {
 	}
 }
 
+// A node that fails for a deleted lock file still saves what its deleted logs held.
+func TestLostLockAndLogs(t *testing.T) {
+	runSite(t, nil, func(t *testing.T, s *site) {
+		s.write(5)
+		s.MayFail(2)
+		for _, name := range append(s.files(2, "state/*.log"), s.files(2, "state/LOCK")...) {
+			s.must(os.Remove(name))
+		}
+		<-s.Node(2).Done()
+		s.restart(2)
+		s.wantThreeGoodCopies()
+	})
+}
+
 // The file of a restored snapshot is recreated.
 func TestLostSnapshotFile(t *testing.T) {
 	runSite(t, nil, func(t *testing.T, s *site) {
@@ -177,7 +191,7 @@ func TestLostDirectories(t *testing.T) {
 	runSite(t, nil, func(t *testing.T, s *site) {
 		s.Isolate(2)
 		for i := range 3 {
-			s.must(os.RemoveAll(filepath.Dir(s.files(i, "raft/*/0*")[0])))
+			s.must(os.RemoveAll(filepath.Dir(s.files(i, "raft/*/[0-9]*")[0])))
 		}
 		s.write(40)
 		s.Heal()

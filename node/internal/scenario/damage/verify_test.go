@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -38,7 +39,7 @@ func (s *site) wantReported(text string) {
 			s.t.Errorf("got %q, want %q in it", h.Problems[0], part)
 		}
 	}
-	for _, probe := range []string{"/healthz", "/readyz"} {
+	for _, probe := range []string{"/livez", "/readyz"} {
 		harness.WantStatus(s.t, "the damaged node", s.Node(2), probe, http.StatusOK)
 	}
 }
@@ -66,6 +67,17 @@ func TestScrub(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Files without which the database would not open again are missed within a minute, without a scrub.
+func TestLostMetadata(t *testing.T) {
+	runSite(t, func(c *node.Config) { c.NoDailyVerify = true }, func(t *testing.T, s *site) {
+		for _, prefix := range []string{"marker.format-version", "MANIFEST"} {
+			s.must(os.Remove(s.files(2, "state/"+prefix+"*")[0]))
+			time.Sleep(20 * time.Second)
+			s.wantReported(prefix)
+		}
+	})
 }
 
 // forge changes a value on node 2 under valid checksums.
@@ -105,7 +117,7 @@ func TestCompare_Difference(t *testing.T) {
 			t.Errorf("without node 2: got %+v, want only that node skipped", r)
 		}
 		s.Restart(2)
-		time.Sleep(time.Minute)
+		time.Sleep(5 * time.Second)
 		s.wantReported("shard 1 differs from the majority")
 		s.replace(2, id)
 		s.wantThreeGoodCopies()

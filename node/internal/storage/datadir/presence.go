@@ -73,3 +73,11 @@ func (d *Dir) Check() error {
 	}
 	return nil
 }
+
+// Replaced reports whether another file has taken the place of a pinned file.
+func (d *Dir) Replaced() bool {
+	d.pinned.mu.Lock()
+	files := slices.Clone(d.pinned.files)
+	d.pinned.mu.Unlock()
+	return slices.ContainsFunc(files, pinnedFile.replaced)
+}

@@ -15,14 +15,12 @@ func (s *Store) WatchPresence(ctx context.Context) {
 	t := env.NewBeat(s.rt.Clock, presenceCheckInterval)
 	defer t.Stop()
 	for t.Wait(ctx) {
-		if err := s.checkPresence(); err != nil {
+		use := s.Guard.Uses().Begin()
+		err := s.dir.Check()
+		use.End()
+		if err != nil {
 			s.rt.Fail(err)
 			return
 		}
 	}
-}
-
-func (s *Store) checkPresence() error {
-	defer s.Guard.Uses().Begin().End()
-	return s.dir.Check()
 }

@@ -3,11 +3,8 @@ package disk
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
-
-	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
 	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
@@ -18,11 +15,8 @@ import (
 //
 // Scrub calls read with the size of each block. That function sets the pace, and must return when ctx ends.
 func (s *Store) Scrub(ctx context.Context, read func(bytes int)) (damage []string, err error) {
-	for _, found := range []error{s.newLiveCheck().ManifestDamage(), s.markerDamage("manifest"), s.markerDamage("format-version")} {
-		if found != nil {
-			damage = append(damage, found.Error())
-		}
-	}
+	s.checkMetadata(s.newLiveCheck())
+	damage = s.MetadataDamage()
 	tables, err := s.tables()
 	if err != nil {
 		return damage, err
@@ -42,17 +36,6 @@ func (s *Store) Scrub(ctx context.Context, read func(bytes int)) (damage []strin
 		}
 	}
 	return damage, err
-}
-
-// markerDamage reports the loss of one of the empty files without which Pebble does not open.
-func (s *Store) markerDamage(name string) error {
-	defer s.Guard.Uses().Begin().End()
-	for range 2 { // A listing can miss a marker that is being moved.
-		if value, err := atomicfs.ReadMarker(s.rt.Env.FS, s.dir.Path(datadir.StateDir), name); err != nil || value != "" {
-			return nil
-		}
-	}
-	return fmt.Errorf("the file marker.%s.* is missing", name)
 }
 
 // tables returns the file names of the tables in use.

@@ -32,6 +32,8 @@ type Store struct {
 	volume    atomic.Uint64             // size of the disk in bytes; zero while it is unknown
 	incoming  incomingSnapshots
 	splits    splits
+
+	metadataDamage atomic.Pointer[[]string]
 }
 
 // New returns the store of an open data directory. Call Open next.

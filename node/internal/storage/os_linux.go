@@ -5,6 +5,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// errCorruptFS is how ext4 and XFS report damage to their own structures.
+const errCorruptFS = unix.EUCLEAN
+
 // dropPageCache makes the next reads of f go to the disk. A cached copy would hide damage there.
 func dropPageCache(f vfs.File) {
 	if fd := f.Fd(); fd != vfs.InvalidFd {
