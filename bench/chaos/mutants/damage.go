@@ -8,7 +8,7 @@ func damageMutants() []mutant {
 		from: "ab.editCursor.at = b.At",
 		to:   "ab.editCursor.at = b.At; if ab.m.replica == 2 { ab.editCursor.at++ }",
 	}, {
-		name: "lost-log-not-flushed", pkg: storage, testPkg: scenarios, run: "TestLostLogs", check: "Deleted",
+		name: "lost-log-not-flushed", pkg: storage, testPkg: scenarios, run: "TestLostLogs", check: "FAIL: TestLostLogs/Cut",
 		from: "c.guard.Do(db.Flush)",
 		to:   "c.guard.Err()",
 	}, {
@@ -16,7 +16,7 @@ func damageMutants() []mutant {
 		from: "e.id/2 < firstNeededLog",
 		to:   "e.id/2 <= firstNeededLog",
 	}, {
-		name: "short-read-tolerated", pkg: storage, testPkg: scenarios, run: "TestEmptiedTable", check: "cold",
+		name: "short-read-tolerated", pkg: storage, testPkg: scenarios, run: "TestEmptiedTable", check: "no owner",
 		from: "if n < len(b) &&",
 		to:   "if false &&",
 	}, {
@@ -24,7 +24,7 @@ func damageMutants() []mutant {
 		from: "m.HintHigh = k.previous(m)",
 		to:   "",
 	}, {
-		name: "other-history-gets-votes", pkg: host, testPkg: scenarios, run: "TestRestoredMajority_SameTerm", check: "NoLeader",
+		name: "other-history-gets-votes", pkg: host, testPkg: scenarios, run: "TestRestoredMajority_SameTerm", check: "get k0",
 		from: "return h.differs(&m, raftnet.NamedEntry(&m))",
 		to:   "return false",
 	}}

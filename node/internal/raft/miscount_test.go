@@ -129,7 +129,8 @@ func startFive(t *testing.T) *five {
 		}
 		h := &Host{
 			c:    Config{ElectionTimeout: time.Second, Log: log, Machine: func(uint64, uint64) sm.IOnDiskStateMachine { return inert{} }}.withDefaults(),
-			tick: Tick(time.Second), nh: nh, net: inner, replicas: map[uint64]*started{}, files: &files{}, opened: time.Now(), woken: make(chan struct{}, 1),
+			tick: Tick(time.Second), nh: nh, net: inner, replicas: map[uint64]*started{}, files: &files{FS: nc.Expert.FS}, snapshots: nc.NodeHostDir,
+			opened: time.Now(), woken: make(chan struct{}, 1),
 		}
 		h.startTicks()
 		f.hosts[r], f.hears[r] = h, hears
