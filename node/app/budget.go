@@ -27,6 +27,8 @@ type budget struct {
 	delay time.Duration // --shutdown-delay
 	drain time.Duration // Config.DrainTimeout
 	moves bool          // the node's replicas must move before it stops
+
+	delayChosen bool // the user has set the delay, so it applies without an HTTP server too
 }
 
 // chosen says which times of a budget the user has set. The other times are defaults, and adapt.
@@ -39,6 +41,8 @@ func newBudget(c node.Config, total, delay time.Duration, set chosen) (_ budget,
 		delay: delay,
 		drain: cmp.Or(c.DrainTimeout, base.DefaultDrainTimeout),
 		moves: c.Ephemeral && !c.NoReplicas,
+
+		delayChosen: set.delay,
 	}
 	switch {
 	case set.total:

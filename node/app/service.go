@@ -19,8 +19,9 @@ import (
 
 // ServiceOptions configures [Open]. A nil pointer selects the defaults.
 type ServiceOptions struct {
-	// ShutdownDelay is how long the load balancer needs to notice that /readyz fails. Zero means 5 s, and
-	// a negative value means no delay. It may be at most half of ShutdownTimeout.
+	// ShutdownDelay is how long the load balancer needs to notice that /readyz fails. Zero means 5 s, or
+	// no delay without an HTTP server. A negative value means no delay. It may be at most half of
+	// ShutdownTimeout.
 	ShutdownDelay time.Duration
 	// ShutdownTimeout limits the whole shutdown. Zero means 25 s, or more if Config.DrainTimeout needs it.
 	// docs/shutdown.md explains how the steps share this time.
@@ -114,7 +115,8 @@ func (s *Service) Go(fn func(context.Context) error) {
 //
 // Run wraps the server's Handler, and then calls serve, which must run the server on the program's
 // listeners. Do not start or shut down the server elsewhere. The server also gets the requests that
-// other nodes forward. Its /readyz fails during the shutdown, and its other routes are unchanged.
+// other nodes forward, and no other server does. Its /readyz fails during the shutdown, and its other
+// routes are unchanged.
 //
 // serve must be nil exactly if the server is. Otherwise, and at a second call, Run does nothing and
 // returns node.ErrInvalid.

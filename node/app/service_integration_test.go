@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/oarlock/oarlock/node/task"
 )
@@ -51,5 +52,27 @@ func TestService_WithoutQuorum(t *testing.T) {
 	}
 	if work.Err() != nil {
 		t.Error("the context of the work has ended before the last request")
+	}
+}
+
+// A chosen delay applies without an HTTP server, because a function of Go may serve requests.
+func TestService_DelayWithoutServer(t *testing.T) {
+	t.Parallel()
+	s, err := openService(t, "-o-shutdown-delay 1s", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	var served time.Duration
+	s.Go(func(ctx context.Context) error {
+		began := time.Now()
+		stop()
+		<-ctx.Done()
+		served = time.Since(began)
+		return nil
+	})
+	if err := s.Run(ctx, nil); err != nil || served < time.Second {
+		t.Errorf("got %v after serving for %v, want nil after at least 1s", err, served)
 	}
 }

@@ -25,7 +25,9 @@ func timeLeft(ctx context.Context) time.Duration {
 }
 
 func (s *Service) awaitLoadBalancer(ctx context.Context) {
-	if s.serving && s.budget.delay > 0 {
+	// A function of Go may serve requests, for example with gRPC.
+	mayServe := s.serving || s.budget.delayChosen && syncx.IsClosed(s.started.Done())
+	if mayServe && s.budget.delay > 0 {
 		s.Node.Logger().Info("waiting for the load balancer", "delay", s.budget.delay)
 		syncx.SleepOrWake(ctx, s.Node.Done(), s.budget.delay)
 	}
