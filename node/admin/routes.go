@@ -47,6 +47,7 @@ func routes() []route {
 		{get, "entity", PermRead, "kind key", false, answer((*call).entity)},
 		{get, "entity-messages", PermRead, "kind key", false, answer((*call).entityMessages)},
 		{get, "records", PermRead, listParams, false, answer((*call).records)},
+		{get, "find-records", PermRead, "key", false, answer((*call).findRecords)},
 		{get, "record", PermRead, whereParams + "key", false, answer((*call).getRecord)},
 		{get, "watch", PermRead, whereParams + "prefix from initial progress", false, done((*call).watch)},
 

@@ -33,6 +33,7 @@ a value that is not plain text is quoted.` + shardHelp,
 	}, func(r *run) error {
 		rec, err := ask(r, func(ctx context.Context) (admin.Record, error) { return r.client.Get(ctx, w, r.arg(0)) })
 		if errors.Is(err, node.ErrNotFound) && w == (admin.Where{}) {
+			r.warnOfOtherShards(r.arg(0), 0)
 			return fmt.Errorf("%w in the key's own shard: the list command searches all shards", err)
 		} else if err != nil {
 			return err
@@ -89,6 +90,9 @@ including a final line break. Put -- before a value that begins with a dash.` + 
 		if err != nil {
 			return err
 		}
+		if w == (admin.Where{}) && r.created(r.arg(0), written) {
+			r.warnOfOtherShards(r.arg(0), written.Shard)
+		}
 		if number := paddedNumber(value); number != "" {
 			r.log.line("Warning: the value is %v, so Add refuses it. For a counter, write %v with printf or as an argument.", clip(admin.Text(value)), number)
 		}
@@ -135,6 +139,9 @@ func (a *app) deleteCommand() *cobra.Command {
 			return err
 		}
 		if written.Revision == 0 {
+			if w == (admin.Where{}) {
+				r.warnOfOtherShards(r.arg(0), written.Shard)
+			}
 			return fmt.Errorf("delete %q: %w in shard %d", r.arg(0), node.ErrNotFound, written.Shard)
 		}
 		return r.result(written, func() {
