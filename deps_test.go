@@ -220,7 +220,7 @@ var levels = [][]string{
 	{"raft/raftnet"},
 	{"raft"},
 	{"base", "shard/query"},
-	{"base/hold", "client/retry", "storage/datadir"},
+	{"base/hold", "base/terms", "client/retry", "storage/datadir"},
 	{"base/callctx", "storage/disk", "cluster/peer"},
 	{"cluster/pace", "cluster/fitness/work"},
 	{"shard/commit", "cluster/topology", "cluster/bootstrap", "cluster/fitness"},

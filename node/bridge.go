@@ -8,6 +8,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/terms"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/cluster/departure"
 )
@@ -38,6 +39,9 @@ func init() {
 		v := *s.(*Shard)
 		v.onQueued = f
 		return &v
+	}
+	bridge.TrackTerms = func(s bridge.Shard, election string, w base.Work) *terms.Tracker {
+		return s.(*Shard).trackTerms(election, w)
 	}
 	bridge.ClusterBase = func(x bridge.Node) Token { return x.(*Node).clusterBase() }
 	bridge.AwaitFormat = func(ctx context.Context, s bridge.Shard, format uint32) error {

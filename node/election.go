@@ -99,6 +99,9 @@ func (l *Leadership) Transfer(ctx context.Context, to string) error {
 // the leadership is lost, transferred or resigned, Lead campaigns again and reruns fn, whatever fn
 // returned.
 //
+// Lead logs each failure, and [Node.Health] warns of an election whose leaders keep failing. Lead does not
+// recover a panic.
+//
 // Lead returns nil once fn returns nil while this node is still the leader. The next node that is
 // waiting in Lead then runs its own fn. Otherwise Lead returns the cause of ctx, or an error that
 // makes campaigning impossible, such as [ErrClosed].
@@ -114,7 +117,7 @@ func (s *Shard) Lead(ctx context.Context, name string, fn func(context.Context, 
 	if strings.HasPrefix(name, keyspace.Prefix) {
 		return s.lead(ctx, name, fn)
 	}
-	return s.n.untilHandOver(ctx, fmt.Sprintf("lead %q", name), func(ctx context.Context) error { return s.lead(ctx, name, fn) })
+	return s.n.untilHandOver(ctx, fmt.Sprintf("lead %q", name), func(ctx context.Context) error { return s.reportedLead(ctx, name, fn) })
 }
 
 func (s *Shard) lead(ctx context.Context, name string, fn func(context.Context, *Leadership) error) error {

@@ -37,26 +37,57 @@ func (h *Health) judgeWork(failing []work.Name) {
 // its shutdown. Neither changes the verdict, because a rollout that waits for a healthy cluster may
 // bring the fix. The texts omit the errors, which may quote the service's data.
 func (n *Node) ownWarnings() (all []string) {
+	byKind := map[base.WorkKind][]string{} // Many failures of one kind must not hide another kind.
 	for _, s := range n.rt.Failures.Summaries() {
-		if s.Failing > 0 {
-			all = append(all, describeFailing(s))
+		isProblem := s.Kind == base.WorkAlarm || s.Kind == base.WorkMessage // ownProblems names stuck entities.
+		if s.Failing > 0 && !isProblem {
+			byKind[s.Kind] = append(byKind[s.Kind], describeFailing(s))
 		}
 	}
-	all = append(all, n.rt.Failures.Warnings()...)
-	if more := len(all) - maxListed; more > 0 {
-		all = append(all[:maxListed], fmt.Sprintf("work keeps failing in %d more pools or task sets", more))
+	for kind, texts := range byKind {
+		all = append(all, firstWarnings(texts, fmt.Sprintf("warnings about failing work of the kind %q", kind))...)
 	}
+	all = append(all, firstWarnings(n.rt.Failures.Warnings(), "warnings about task sets or Live values")...)
 	if warning := n.outgrown.warning.Load(); warning != nil {
 		all = append(all, *warning)
 	}
 	return all
 }
 
+// firstWarnings returns up to maxListed texts, and counts the rest.
+func firstWarnings(texts []string, what string) []string {
+	slices.Sort(texts)
+	if more := len(texts) - maxListed; more > 0 {
+		return append(texts[:maxListed], fmt.Sprintf("%d more %s", more, what))
+	}
+	return texts
+}
+
 func describeFailing(s base.FailureSummary) string {
+	fault := "keeps failing"
+	if s.FirstStuck {
+		fault = "hangs past its deadline"
+	}
+	switch s.Kind {
+	case base.WorkCron:
+		return fmt.Sprintf("the function of cron schedule %q %s", s.Name, fault)
+	case base.WorkSync:
+		return fmt.Sprintf("Sync of task set %q %s, so the set may be outdated", s.Name, fault)
+	case base.WorkCheck:
+		return fmt.Sprintf("the health check of service %q %s", s.Name, fault)
+	case base.WorkDiscover:
+		return "Config.Discover " + fault
+	}
+	return describeFailingKeys(s)
+}
+
+func describeFailingKeys(s base.FailureSummary) string {
 	var text string
 	switch s.Kind {
 	case base.WorkOwn:
 		text = "the callback of Own keeps failing for shard " + s.FirstKey
+	case base.WorkLead:
+		text = fmt.Sprintf("the function of Lead keeps failing for election %.128q in shard %s", s.Name, s.FirstKey)
 	case base.WorkPool:
 		text = fmt.Sprintf("the callback of pool %q keeps failing for partition %s", s.Name, s.FirstKey)
 	case base.WorkTask:
@@ -75,8 +106,8 @@ func (n *Node) answerWarnings(context.Context, string, []byte) ([]byte, error) {
 	return json.Marshal(n.ownWarnings())
 }
 
-// memberWarnings collects the ownWarnings of the first few live members that have announced any, and
-// names the remaining members.
+// memberWarnings collects the ownWarnings of the live members that have announced any. Equal warnings are
+// listed once. After a few members with different warnings, it only names the remaining members.
 func (n *Node) memberWarnings(ctx context.Context) (all []string) {
 	ctx, cancel := context.WithTimeout(ctx, n.rt.AttemptTimeout())
 	defer cancel()
@@ -85,7 +116,7 @@ func (n *Node) memberWarnings(ctx context.Context) (all []string) {
 	})
 	answers, answered := make([][]string, len(members)), make([]bool, len(members))
 	var wg sync.WaitGroup
-	for i, m := range members[:min(len(members), maxListed)] {
+	for i, m := range members[:min(len(members), maxAskedForProblems)] {
 		wg.Go(func() { // Stops with the answer or with ctx.
 			b, err := n.Ask(ctx, m.ID, warningsTopic, nil)
 			answered[i] = err == nil && json.Unmarshal(b, &answers[i]) == nil
@@ -93,14 +124,24 @@ func (n *Node) memberWarnings(ctx context.Context) (all []string) {
 	}
 	wg.Wait()
 	var remaining []string
+	nodes := map[string][]string{} // by warning
+	different := 0
 	for i, m := range members {
 		label := n.member(m).Label()
-		if !answered[i] {
+		hasNew := slices.ContainsFunc(answers[i], func(text string) bool { return nodes[text] == nil })
+		if hasNew {
+			different++
+		}
+		if !answered[i] || hasNew && different > maxListed {
 			remaining = append(remaining, label)
+			continue
 		}
 		for _, text := range answers[i] {
-			all = append(all, "node "+label+": "+text)
+			nodes[text] = append(nodes[text], label)
 		}
+	}
+	for text, labels := range nodes {
+		all = append(all, listNodes(labels)+": "+text)
 	}
 	slices.Sort(all)
 	if len(remaining) > 0 {

@@ -80,7 +80,7 @@ func (n *Node) checkedDiscover() func(context.Context) ([]string, error) {
 		return nil
 	}
 	advertisedHost, _, _ := splitAddr(n.Addr())
-	return func(ctx context.Context) (valid []string, invalid error) {
+	return n.reportedDiscover(func(ctx context.Context) (valid []string, invalid error) {
 		answer, err := n.cfg.Discover(ctx)
 		if err != nil {
 			return nil, err // A partial answer may lack the existing cluster.
@@ -93,6 +93,26 @@ func (n *Node) checkedDiscover() func(context.Context) ([]string, error) {
 			}
 		}
 		return valid, invalid
+	})
+}
+
+// reportedDiscover reports a function that keeps failing. A running cluster would otherwise not notice
+// until a new node cannot join.
+func (n *Node) reportedDiscover(discover func(context.Context) ([]string, error)) func(context.Context) ([]string, error) {
+	w := base.Work{Kind: base.WorkDiscover}
+	attempts := n.rt.Failures.Attempts(w)
+	return func(ctx context.Context) ([]string, error) {
+		defer n.rt.Failures.WatchDeadline(ctx, w, func() { n.rt.Log.Warn("Config.Discover has not returned after its deadline") })()
+		seeds, err := discover(ctx)
+		if err == nil {
+			attempts.Reset()
+			return seeds, nil
+		}
+		attempts.Failed()
+		if attempts.KeepsFailing() {
+			n.rt.Log.Warn("Config.Discover keeps failing", "err", err)
+		}
+		return seeds, err
 	}
 }
 

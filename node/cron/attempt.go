@@ -114,6 +114,9 @@ func (r *runner) call(ctx context.Context, job Job) (err error) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, r.opts.Timeout)
 		defer cancel()
+		defer r.failures().WatchDeadline(ctx, r.work, func() {
+			r.opts.Logger.Warn("cron run has not returned after its timeout, and blocks the schedule", "due", job.Due, "timeout", r.opts.Timeout)
+		})()
 	}
 	return r.fn(base.InForeground(ctx), job)
 }
@@ -123,6 +126,9 @@ func (r *runner) call(ctx context.Context, job Job) (err error) {
 // The token in the record fences the write, not the grant. A node that lost its session during an
 // outage can therefore still record finished work, as long as no later attempt has begun.
 func (r *runner) finish(ctx context.Context, job Job, result error, took time.Duration, interrupted bool) error {
+	if result != nil && !interrupted {
+		r.failures().Count(r.work)
+	}
 	err := r.record(ctx, func(st *state) error {
 		switch {
 		case st.LastToken == job.Token && st.Last.Equal(job.Due):

@@ -27,6 +27,9 @@ const retryDelay = time.Second
 // context of fn ends with ctx, at Options.Timeout, when the node loses its session and when a
 // shutdown begins. Run waits for fn, and after ctx ends it tries for up to 30 s to record the result.
 //
+// Run logs each failure. node.Node.Health warns of a schedule that keeps failing, and of a function that
+// ignores Options.Timeout.
+//
 // Give each function a name of its own. Calls with one name share the due times, and Run logs a
 // warning if two of them are on the same node.
 //
@@ -48,6 +51,7 @@ type runner struct {
 	schedule Schedule
 	opts     Options
 	fn       func(context.Context, Job) error
+	work     base.Work
 
 	began   time.Time // of Run, for the monotonic clock
 	line    *timeline // nil until this node has announced its schedule
@@ -63,7 +67,7 @@ type runner struct {
 }
 
 func newRunner(n *node.Node, name string, s Schedule, o *Options, fn func(context.Context, Job) error) (*runner, error) {
-	r := &runner{schedule: s, opts: o.withDefaults(), fn: fn, began: time.Now()}
+	r := &runner{schedule: s, opts: o.withDefaults(), fn: fn, work: base.Work{Kind: base.WorkCron, Name: name}, began: time.Now()}
 	var err error
 	r.store, err = newStore(n, name)
 	err = errors.Join(err, r.opts.validate())
@@ -133,18 +137,26 @@ func (r *runner) claimName() (release func()) {
 	return release
 }
 
-// watch signals when a record of the schedule changes, or the node closes.
+// watch signals when a record of the schedule changes, or the node closes. It also keeps the report of
+// failures current, because step may wait for another node's attempt.
 func (r *runner) watch(ctx context.Context, changed chan<- struct{}) {
+	report := &failureReport{attempts: r.failures().Attempts(r.work)}
+	defer report.end()
 	for ctx.Err() == nil {
-		for _, err := range r.keeper.Watch(ctx, r.store.prefix) {
+		for e, err := range r.keeper.Watch(ctx, r.store.prefix) {
 			if err != nil && ctx.Err() == nil {
 				r.opts.Logger.Debug("cron watch ended", "err", err) // step reports lasting errors
+			}
+			if e.Record.Key == r.keeper.Key {
+				report.observe(e)
 			}
 			syncx.Wake(changed)
 		}
 		syncx.Sleep(ctx, retryDelay)
 	}
 }
+
+func (r *runner) failures() *base.Failures { return &bridge.Of(r.store.node).Runtime.Failures }
 
 // step does what the schedule needs now. It returns how long to wait if no record changes.
 func (r *runner) step(ctx context.Context) (time.Duration, error) {

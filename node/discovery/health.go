@@ -9,6 +9,8 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/oarlock/oarlock/node/internal/base"
 )
 
@@ -68,9 +70,11 @@ func badCheck(err error) func(context.Context) error {
 
 // A monitor runs a health check at its interval. Only one goroutine uses it at a time.
 type monitor struct {
-	opts    *RegisterOptions
-	next    time.Time  // when the next check is due
-	pending chan error // receives the result of a check that has not returned yet; else nil
+	opts     *RegisterOptions
+	attempts *base.Attempts
+	log      hclog.Logger
+	next     time.Time  // when the next check is due
+	pending  chan error // receives the result of a check that has not returned yet; else nil
 }
 
 // awaitRise returns nil once Rise checks in a row have passed. It gives each failure to failed.
@@ -109,13 +113,28 @@ func (m *monitor) awaitFall(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// check waits until a check is due and returns its result. The check runs in a goroutine of its
-// own, because a deadlocked service must be delisted even if its check ignores the context.
+// check waits until a check is due and returns its result. It reports a check that keeps failing.
 func (m *monitor) check(ctx context.Context) error {
 	if !sleepUntil(ctx, m.next) {
 		return context.Cause(ctx)
 	}
 	m.next = time.Now().Add(m.opts.Interval)
+	err := m.call(ctx)
+	switch {
+	case err == nil:
+		m.attempts.Reset()
+	case ctx.Err() == nil:
+		m.attempts.Failed()
+		if m.attempts.KeepsFailing() {
+			m.log.Warn("the health check of a service keeps failing", "err", err)
+		}
+	}
+	return err
+}
+
+// call runs the check in a goroutine of its own, because a deadlocked service must be delisted even if
+// its check ignores the context.
+func (m *monitor) call(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, m.opts.Timeout)
 	defer cancel()
 

@@ -96,7 +96,7 @@ func Register(ctx context.Context, n *node.Node, s Service, opts *RegisterOption
 	if err != nil {
 		return fmt.Errorf("register %q: %w", s.Name, err)
 	}
-	r := &registrar{shard: n.Shard(s.Name), name: s.Name, value: value, opts: o.withDefaults(), reporter: newReporter(n, instance)}
+	r := &registrar{rt: bridge.Of(n).Runtime, shard: n.Shard(s.Name), name: s.Name, value: value, opts: o.withDefaults(), reporter: newReporter(n, instance)}
 
 	ctx, cancel := context.WithCancelCause(base.InBackground(ctx))
 	var wg sync.WaitGroup
@@ -135,6 +135,7 @@ func Register(ctx context.Context, n *node.Node, s Service, opts *RegisterOption
 
 // A registrar is the state of one call of Register.
 type registrar struct {
+	rt       *base.Runtime
 	shard    *node.Shard
 	name     string
 	value    []byte
@@ -149,7 +150,9 @@ type registrar struct {
 // run alternates between waiting for health and being listed.
 func (r *registrar) run(ctx context.Context) error {
 	defer r.reporter.post(nil)
-	health := &monitor{opts: &r.opts}
+	attempts := r.rt.Failures.Attempts(base.Work{Kind: base.WorkCheck, Name: r.name})
+	defer attempts.Reset()
+	health := &monitor{opts: &r.opts, attempts: attempts, log: r.rt.Log.With("service", r.name)}
 	for {
 		err := health.awaitRise(ctx, func(err error) { r.report(false, err) })
 		if err == nil {

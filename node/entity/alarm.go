@@ -87,7 +87,7 @@ func (t *ownership) fire(w keyspace.Wake) error {
 	})
 	subject := problem{t, w.Key, failingAlarm}
 	if undecodable != nil || ran && failed != nil {
-		t.problems.note(subject, 2*maxAlarmBackoff)
+		t.problems.noteFailure(subject, base.WorkAlarm, 2*maxAlarmBackoff)
 	} else if ran {
 		t.problems.clear(subject)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
@@ -187,7 +188,7 @@ func (p *pair) fail(m *queuedMessage, err error) {
 	p.pause, p.stalled = syncx.Backoff(p.pause, minMessageBackoff, maxMessageBackoff), time.Time{}
 	p.needsRoom.Store(errors.Is(err, errNeedsRoom))
 	t.problems.clear(p.problem(undeliverable))
-	t.problems.note(p.problem(failingMessage), 2*maxCallTime)
+	t.problems.noteFailure(p.problem(failingMessage), base.WorkMessage, 2*maxCallTime)
 	t.log.Warn("an entity's message failed and will be retried", "key", p.from, "to_kind", p.to.kind, "to_key", p.to.key, "operation", m.Operation, "err", err)
 	m.Failures++
 	p.storeError(m, err)

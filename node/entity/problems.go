@@ -7,7 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // What can be wrong with an entity. The texts omit errors, which may quote a state.
@@ -50,6 +52,7 @@ type problemState struct {
 	began    time.Time
 	reported bool
 	expiry   *time.Timer
+	attempts *base.Attempts // nil unless the problem is a failing handler
 }
 
 func newProblems(k *kind) *problems { return &problems{kind: k, all: map[problem]*problemState{}} }
@@ -78,6 +81,23 @@ func (ts *problems) watch(inv *invocation) (end func()) {
 // note records an occurrence of a problem, and reports a problem that has lasted. The problem ends if
 // it does not occur again within the given time.
 func (ts *problems) note(t problem, within time.Duration) { ts.noteSince(t, time.Now(), within) }
+
+// noteFailure is note for a handler that has failed and will be retried.
+func (ts *problems) noteFailure(t problem, kind base.WorkKind, within time.Duration) {
+	ts.note(t, within)
+	failures, w := &bridge.Of(ts.kind.n).Runtime.Failures, base.Work{Kind: kind, Name: ts.kind.name, Key: t.key}
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	e := ts.all[t]
+	if e == nil {
+		failures.Count(w)
+		return
+	}
+	if e.attempts == nil {
+		e.attempts = failures.Attempts(w)
+	}
+	e.attempts.Failed()
+}
 
 // noteSince is note for a problem that began earlier.
 func (ts *problems) noteSince(t problem, began time.Time, within time.Duration) {
@@ -121,6 +141,9 @@ func (ts *problems) endOwnership(ended *ownership) {
 func (ts *problems) clearLocked(t problem) {
 	if e := ts.all[t]; e != nil {
 		e.expiry.Stop()
+		if e.attempts != nil {
+			e.attempts.Reset()
+		}
 		delete(ts.all, t)
 		ts.some.Store(len(ts.all) > 0)
 		if e.reported {

@@ -4,11 +4,12 @@ import (
 	"sync"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
-// taskSets gives the first maxWorkNames sets series of their own. Later sets share the empty name. A set
+// taskSets gives the first base.MaxWorkNames sets series of their own. Later sets share the empty name. A set
 // keeps its label, because a counter would otherwise jump.
 type taskSets struct {
 	mu     sync.Mutex        // guards labels
@@ -30,7 +31,7 @@ func (t *taskSets) label(set string) string {
 	if t.labels == nil {
 		t.labels = map[string]string{}
 	}
-	if len(t.labels) < maxWorkNames {
+	if len(t.labels) < base.MaxWorkNames {
 		t.labels[set] = printable.Quote(set)
 	}
 	return t.labels[set]

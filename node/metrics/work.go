@@ -2,14 +2,11 @@ package metrics
 
 import (
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 )
-
-// maxWorkNames limits the pools and task sets that have series of their own. Those that first fail
-// later share the empty name.
-const maxWorkNames = 50
 
 // failedWork counts the failures of one kind and name of work.
 type failedWork struct {
@@ -48,10 +45,12 @@ func awaited(s work.Summary) int {
 
 func emitWork[W any, T int | uint64](emit emitFunc, all []W, describe func(W) (kind, name string, value T)) {
 	sums := map[[2]string]T{{"own", ""}: 0} // The metric exists on a node without such work too.
-	for i, w := range all {
+	names := map[string]int{}               // by kind
+	for _, w := range all {
 		kind, name, value := describe(w)
 		labels := [2]string{kind, ""}
-		if i < maxWorkNames && name != "" {
+		names[kind]++
+		if names[kind] <= base.MaxWorkNames && name != "" {
 			labels[1] = printable.Quote(name)
 		}
 		sums[labels] += value

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 	"github.com/oarlock/oarlock/node/pool"
@@ -72,7 +73,7 @@ func TestByWork_Bounded(t *testing.T) {
 		count++
 		sum += value
 	})
-	if count != maxWorkNames+2 || sum != 1000 {
-		t.Errorf("got %d series with the sum %v, want %d and 1000", count, sum, maxWorkNames+2)
+	if count != base.MaxWorkNames+2 || sum != 1000 {
+		t.Errorf("got %d series with the sum %v, want %d and 1000", count, sum, base.MaxWorkNames+2)
 	}
 }

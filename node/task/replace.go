@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+
+	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
 
 // Replace makes the set equal to tasks, for a list that is kept elsewhere, such as in a database. It
@@ -16,14 +18,15 @@ import (
 // different lists can leave a mixture until the next call, so call Replace on one node at a time, as
 // [Set.Sync] does.
 func (s *Set[T]) Replace(ctx context.Context, tasks map[string]T) error {
-	return s.replace(ctx, tasks, encode[T])
+	_, err := s.replace(ctx, tasks, encode[T])
+	return err
 }
 
-// replace leaves out each key for which dataOf returns nil.
-func (s *Set[T]) replace(ctx context.Context, tasks map[string]T, dataOf func(key string, value T) ([]byte, error)) error {
+// replace leaves out each key for which dataOf returns nil. It returns its changes even after an error.
+func (s *Set[T]) replace(ctx context.Context, tasks map[string]T, dataOf func(key string, value T) ([]byte, error)) (total taskstore.Changes, _ error) {
 	l := s.local
 	if err := l.awaitOpen(ctx); err != nil {
-		return fmt.Errorf("replace task set %q: %w", l.name, err)
+		return total, fmt.Errorf("replace task set %q: %w", l.name, err)
 	}
 	byShard := make([]map[string][]byte, l.shards)
 	for i := range byShard {
@@ -32,20 +35,23 @@ func (s *Set[T]) replace(ctx context.Context, tasks map[string]T, dataOf func(ke
 	for key, value := range tasks {
 		data, err := dataOf(key, value)
 		if err != nil {
-			return l.keyError("replace", key, err)
+			return total, l.keyError("replace", key, err)
 		}
 		if data != nil {
 			byShard[l.n.Shard(key).ID()-1][key] = data
 		}
 	}
-	errs := make([]error, l.shards)
+	changes, errs := make([]taskstore.Changes, l.shards), make([]error, l.shards)
 	var replacing sync.WaitGroup
 	for i, wanted := range byShard {
-		replacing.Go(func() { errs[i] = l.store.Replace(ctx, l.n.ShardAt(i+1), wanted) }) // Stops with ctx.
+		replacing.Go(func() { changes[i], errs[i] = l.store.Replace(ctx, l.n.ShardAt(i+1), wanted) }) // Stops with ctx.
 	}
 	replacing.Wait()
-	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("replace task set %q: %w", l.name, err)
+	for _, c := range changes {
+		total.Add(c)
 	}
-	return nil
+	if err := errors.Join(errs...); err != nil {
+		return total, fmt.Errorf("replace task set %q: %w", l.name, err)
+	}
+	return total, nil
 }

@@ -3,12 +3,14 @@ package task
 import (
 	"context"
 	"fmt"
+	"runtime/debug"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
 
@@ -16,29 +18,51 @@ import (
 // connection would keep the set outdated for good.
 const minListTimeout = time.Minute
 
+// maxFailurePause is the longest time for which a node keeps the leadership after a failed round. A pause
+// after the resignation would not slow the other nodes, so the load on the source would grow with their number.
+const maxFailurePause = 10 * time.Second
+
 // Sync keeps the set equal to the result of list, for keys that are kept elsewhere, such as in a
 // database. Call Sync on every node. One node at a time calls list, passes the result to [Set.Replace],
 // and repeats that after each interval. An empty result deletes all tasks, and each round undoes
 // [Set.Put] and [Set.Delete]. Pauses remain. Unlike Replace, Sync logs and skips an entry that Put would
 // refuse, so one bad row holds up no other key. An existing task with that key keeps its value.
 //
-// If list fails, the set stays as it is. Sync logs each failed round, and lets the next node try. The
-// context of list ends after a minute or the interval, whichever is longer. A node that freezes in the
-// middle of a round can still write an outdated result, which the next round corrects.
+// Sync logs the counts of each round that changes the set, with a warning if it deletes most keys.
+//
+// If list fails or panics, the set stays as it is. Sync logs the failure, and lets the next node try after
+// 10 s or the interval, whichever is shorter. The context of list ends after a minute or the interval,
+// whichever is longer. node.Node.Health warns while rounds keep failing, and while list ignores that
+// deadline, which holds up all nodes. A node that freezes in the middle of a round can still write an
+// outdated result, which the next round corrects.
+//
+// During a rollout, the old release may sync until its last process stops. Before you add a field to T,
+// read [Changing a stored type].
 //
 // Sync blocks until ctx ends or the node stops, and returns the cause of ctx or node.ErrClosed. It fails
 // at once with node.ErrInvalid if list is nil or interval is not positive.
+//
+// [Changing a stored type]: https://github.com/oarlock/oarlock/blob/main/docs/key-value.md#changing-a-stored-type
 func (s *Set[T]) Sync(ctx context.Context, interval time.Duration, list func(context.Context) (map[string]T, error)) error {
 	l := s.local
 	if list == nil || interval <= 0 {
 		return fmt.Errorf("sync task set %q: %w: give a function and a positive interval", l.name, node.ErrInvalid)
 	}
 	ctx = base.InBackground(ctx)
-	return l.n.Shard(l.name).Lead(ctx, keyspace.TaskSync(l.name), func(ctx context.Context, leader *node.Leadership) error {
+	shard, election := l.n.Shard(l.name), keyspace.TaskSync(l.name)
+	rounds := bridge.TrackTerms(shard, election, l.syncWork())
+	defer rounds.Close()
+	return shard.Lead(ctx, election, func(ctx context.Context, leader *node.Leadership) error {
 		for {
+			began := time.Now()
 			err := s.syncOnce(ctx, leader, max(interval, minListTimeout), list)
-			if err != nil && ctx.Err() == nil {
+			switch {
+			case err == nil:
+				rounds.Succeeded(leader.Token())
+			case ctx.Err() == nil:
 				l.log.Warn("cannot sync a task set", "err", err)
+				rounds.Failed(leader.Token(), time.Since(began))
+				syncx.Sleep(ctx, min(interval, maxFailurePause))
 				return err
 			}
 			if !syncx.Sleep(ctx, interval) {
@@ -48,10 +72,17 @@ func (s *Set[T]) Sync(ctx context.Context, interval time.Duration, list func(con
 	})
 }
 
-func (s *Set[T]) syncOnce(ctx context.Context, leader node.Hold, timeout time.Duration, list func(context.Context) (map[string]T, error)) error {
-	listing, cancel := context.WithTimeout(base.InForeground(ctx), timeout)
-	defer cancel()
-	tasks, err := list(listing)
+func (s *localSet) syncWork() base.Work { return base.Work{Kind: base.WorkSync, Name: s.name} }
+
+// syncOnce runs one round. A panic in list or in a value's MarshalJSON becomes an error, because it would
+// otherwise end every process in turn.
+func (s *Set[T]) syncOnce(ctx context.Context, leader node.Hold, timeout time.Duration, list func(context.Context) (map[string]T, error)) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
+		}
+	}()
+	tasks, err := s.callList(ctx, timeout, list)
 	if err != nil {
 		return fmt.Errorf("list the tasks: %w", err)
 	}
@@ -62,11 +93,21 @@ func (s *Set[T]) syncOnce(ctx context.Context, leader node.Hold, timeout time.Du
 	return s.replaceValid(ctx, tasks)
 }
 
+func (s *Set[T]) callList(ctx context.Context, timeout time.Duration, list func(context.Context) (map[string]T, error)) (map[string]T, error) {
+	l := s.local
+	ctx, cancel := context.WithTimeout(base.InForeground(ctx), timeout)
+	defer cancel()
+	defer l.rt.Failures.WatchDeadline(ctx, l.syncWork(), func() {
+		l.log.Warn("the function of Sync has not returned after its deadline, so no node syncs the task set", "timeout", timeout)
+	})()
+	return list(ctx)
+}
+
 // replaceValid is like Replace, but leaves the keys of invalid entries as they are.
 func (s *Set[T]) replaceValid(ctx context.Context, tasks map[string]T) error {
 	l := s.local
 	var refusals []error
-	err := s.replace(ctx, tasks, func(key string, value T) ([]byte, error) {
+	changes, err := s.replace(ctx, tasks, func(key string, value T) ([]byte, error) {
 		data, err := encode(key, value)
 		if err == nil {
 			return data, nil
@@ -81,5 +122,16 @@ func (s *Set[T]) replaceValid(ctx context.Context, tasks map[string]T) error {
 	if len(refusals) > 0 {
 		l.log.Warn("skipping invalid entries of a task set", "count", len(refusals), "err", refusals[0])
 	}
+	l.logSynced(changes)
 	return err
+}
+
+func (s *localSet) logSynced(c taskstore.Changes) {
+	counts := []any{"before", c.Found, "added", c.Added, "changed", c.Changed, "deleted", c.Deleted}
+	switch {
+	case 2*c.Deleted > c.Found:
+		s.log.Warn("a sync has deleted most keys of a task set", counts...)
+	case c.Added+c.Changed+c.Deleted > 0:
+		s.log.Info("synced a task set", counts...)
+	}
 }

@@ -14,7 +14,7 @@ import (
 // Work keeps failing once it has failed this often in a row, over at least this time.
 const (
 	failingCount = 3
-	failingTime  = 30 * time.Second
+	FailingTime  = 30 * time.Second
 )
 
 // A healthy run may never return. Work has therefore recovered once a run lasts twice as long as the
@@ -23,6 +23,11 @@ const (
 	minRecovery = 15 * time.Second
 	maxRecovery = 5 * time.Minute
 )
+
+// RecoveryTime returns how long a run must last to count as healthy, after a failed run of the given length.
+func RecoveryTime(failed time.Duration) time.Duration {
+	return min(max(minRecovery, 2*failed), maxRecovery)
+}
 
 // maxErrorText is how many bytes of an error are kept.
 const maxErrorText = 512
@@ -35,13 +40,23 @@ const (
 	WorkOwn  WorkKind = "own"
 	WorkPool WorkKind = "pool"
 	WorkTask WorkKind = "task"
+
+	// These kinds are only reported. Their failures move no work and hold no probe.
+	WorkLead     WorkKind = "lead"
+	WorkCron     WorkKind = "cron"
+	WorkSync     WorkKind = "sync"
+	WorkAlarm    WorkKind = "alarm"
+	WorkMessage  WorkKind = "message"
+	WorkCheck    WorkKind = "check"
+	WorkDiscover WorkKind = "discover"
+	WorkLive     WorkKind = "live" // only for SetWarning
 )
 
 // Work names a callback that the node runs again after an error.
 type Work struct {
 	Kind WorkKind
-	Name string // of the pool or the task set
-	Key  string // the task's key, or the number of the shard or partition
+	Name string // of the pool, task set, election, schedule, kind of entity or service
+	Key  string // the key of the task or entity, or the number of the shard or partition
 }
 
 // A Failure is the latest error of some work.
@@ -72,12 +87,14 @@ type Failures struct {
 	mu       sync.Mutex             // guards the fields below, and those of the groups and records
 	groups   map[Work]*failureGroup // by kind and name
 	order    []Work                 // the keys of groups
+	names    map[WorkKind]int       // how many groups each kind has had
 	failing  int
 	warnings map[Work]string
 }
 
 type failureGroup struct {
 	total   uint64
+	surplus bool   // the kind had MaxWorkNames groups before this group
 	version uint64 // rises whenever a record's KeepsFailing changes
 	// A key has several records if two calls of Own use it, or if a run is stuck.
 	records map[string][]*failureRecord
@@ -101,6 +118,16 @@ type failureRecord struct {
 	first    time.Time     // of the failures in a row
 	recovery time.Duration // how long a run must last to end the row
 	timer    *time.Timer   // notes the recovery during a run
+}
+
+// extendRow counts a failure, and reports whether the work now keeps failing.
+func (r *failureRecord) extendRow() bool {
+	r.At = time.Now()
+	if r.Count == 0 {
+		r.first = r.At
+	}
+	r.Count++
+	return r.Count >= failingCount && r.At.Sub(r.first) >= FailingTime
 }
 
 // Track begins to follow one callback. The caller must close the result.
@@ -157,7 +184,8 @@ func (f *Failures) Summaries() (all []FailureSummary) {
 		g := f.groups[w]
 		s := FailureSummary{Kind: w.Kind, Name: w.Name, Total: g.total}
 		for r := range g.failing {
-			if s.Failing == 0 || r.Key < s.FirstKey {
+			precedes := r.Key < s.FirstKey || r.Key == s.FirstKey && r.stuck
+			if s.Failing == 0 || precedes {
 				s.FirstKey, s.FirstStuck = r.Key, r.stuck
 			}
 			s.Failing++
@@ -202,13 +230,30 @@ func (f *Failures) FailingKeys(kind WorkKind, name string, known uint64) (keys [
 func (f *Failures) groupLocked(w Work) *failureGroup {
 	w.Key = ""
 	if f.groups == nil {
-		f.groups = map[Work]*failureGroup{}
+		f.groups, f.names = map[Work]*failureGroup{}, map[WorkKind]int{}
 	}
 	if f.groups[w] == nil {
-		f.groups[w] = &failureGroup{records: map[string][]*failureRecord{}}
+		f.groups[w] = &failureGroup{records: map[string][]*failureRecord{}, surplus: f.names[w.Kind] >= MaxWorkNames}
+		f.names[w.Kind]++
 		f.order = append(f.order, w)
 	}
 	return f.groups[w]
+}
+
+func (f *Failures) addRecordLocked(w Work) *failureRecord {
+	g := f.groupLocked(w)
+	r := &failureRecord{Failure: Failure{Key: w.Key}, group: g}
+	g.records[w.Key] = append(g.records[w.Key], r)
+	return r
+}
+
+func (f *Failures) removeRecordLocked(r *failureRecord) {
+	f.markLocked(r, false)
+	records := r.group.records
+	records[r.Key] = slices.DeleteFunc(records[r.Key], func(other *failureRecord) bool { return other == r })
+	if len(records[r.Key]) == 0 {
+		delete(records, r.Key)
+	}
 }
 
 // markLocked sets whether work keeps failing, and stops the wait for its recovery.
@@ -273,20 +318,17 @@ func (runs *Runs) Failed(err error) (pause time.Duration) {
 	f, now := runs.failures, time.Now()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	g := f.groupLocked(runs.work)
-	g.total++
 	if runs.record == nil {
-		runs.record = &failureRecord{Failure: Failure{Key: runs.work.Key}, group: g}
-		g.records[runs.work.Key] = append(g.records[runs.work.Key], runs.record)
+		runs.record = f.addRecordLocked(runs.work)
 	}
 	r, lasted := runs.record, now.Sub(runs.began)
 	if lasted >= r.recovery {
-		r.Count, r.first, r.recovery = 0, now, minRecovery
+		r.Count, r.recovery = 0, 0
 	}
-	r.Count++
-	r.Error, r.At = text, now
-	r.recovery = min(max(r.recovery, 2*lasted), maxRecovery)
-	f.markLocked(r, r.Count >= failingCount && now.Sub(r.first) >= failingTime)
+	r.group.total++
+	r.Error = text
+	r.recovery = max(r.recovery, RecoveryTime(lasted))
+	f.markLocked(r, r.extendRow())
 	return runs.backoff.Next(runs.began)
 }
 
@@ -298,11 +340,6 @@ func (runs *Runs) Close() {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.markLocked(r, false)
-	records := r.group.records
-	records[r.Key] = slices.DeleteFunc(records[r.Key], func(other *failureRecord) bool { return other == r })
-	if len(records[r.Key]) == 0 {
-		delete(records, r.Key)
-	}
+	f.removeRecordLocked(r)
 	runs.record = nil
 }

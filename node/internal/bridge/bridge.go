@@ -12,6 +12,7 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/terms"
 	"github.com/oarlock/oarlock/node/internal/client/call"
 	"github.com/oarlock/oarlock/node/internal/client/forward"
 	"github.com/oarlock/oarlock/node/internal/client/ratelimit"
@@ -63,6 +64,8 @@ var (
 	// OnQueued returns a view of a shard. A lock request that has to wait calls f on the caller's
 	// goroutine once the request has a place in the queue.
 	OnQueued func(s Shard, f func()) Shard
+	// TrackTerms follows the user's work under one of the library's own elections, which Lead does not report.
+	TrackTerms func(s Shard, election string, w base.Work) *terms.Tracker
 	// ClusterBase returns what Shard.Base returns for a shard that was never recovered.
 	ClusterBase func(Node) fsm.Token
 	// AwaitFormat waits until a shard applies its entries by the rules of a format. A shard reaches a

@@ -10,61 +10,99 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
+// Changes counts the tasks that Replace has found, and those that it has written.
+type Changes struct{ Found, Added, Changed, Deleted int }
+
+// Add adds other to c.
+func (c *Changes) Add(other Changes) {
+	c.Found += other.Found
+	c.Added += other.Added
+	c.Changed += other.Changed
+	c.Deleted += other.Deleted
+}
+
+// A difference is the write that corrects one key.
+type difference struct {
+	op     node.Op
+	effect Changes
+}
+
 // Replace makes the tasks of one shard equal to wanted, whose entries the caller has checked. All
 // pauses remain, also those of the keys that it removes.
-func (s *Store) Replace(ctx context.Context, shard *node.Shard, wanted map[string][]byte) error {
+func (s *Store) Replace(ctx context.Context, shard *node.Shard, wanted map[string][]byte) (made Changes, _ error) {
 	for {
-		done, err := s.tryReplace(ctx, shard, wanted)
+		done, err := s.tryReplace(ctx, shard, wanted, &made)
 		if done || err != nil {
-			return err
+			return made, err
 		}
 	}
 }
 
-// tryReplace returns false if a pause has begun or ended meanwhile.
-func (s *Store) tryReplace(ctx context.Context, shard *node.Shard, wanted map[string][]byte) (done bool, _ error) {
+// tryReplace adds its writes to made. It returns false if a pause has begun or ended meanwhile.
+func (s *Store) tryReplace(ctx context.Context, shard *node.Shard, wanted map[string][]byte, made *Changes) (done bool, _ error) {
 	pauseMarker, err := GetOrZero(ctx, shard, s.pauses)
 	if err != nil {
 		return false, err
 	}
-	changes, err := s.differences(ctx, shard, wanted)
+	changes, found, err := s.differences(ctx, shard, wanted)
 	if err != nil {
 		return false, err
 	}
+	made.Found = found + made.Deleted - made.Added // An earlier try may have written some batches.
 	largest := 0
-	for _, op := range changes {
-		largest = max(largest, len(op.Value))
+	for _, d := range changes {
+		largest = max(largest, len(d.op.Value))
 	}
 	perTxn := min(fsm.MaxTxnOps, fsm.MaxTxnBytes/(fsm.MaxKey+largest))
 	for batch := range slices.Chunk(changes, perTxn-2) { // Leave room for the condition and the marker.
+		var ops []node.Op
+		var effect Changes
+		for _, d := range batch {
+			ops = append(ops, d.op)
+			effect.Add(d.effect)
+		}
 		result, err := shard.Txn(ctx, node.Txn{
 			If:   []node.Cond{node.ModIs(s.pauses, pauseMarker.Mod)},
-			Then: append(batch, s.markOp()),
+			Then: append(ops, s.markOp()),
 		})
 		if err != nil || !result.Succeeded {
 			return false, err
 		}
+		made.Add(effect)
 	}
 	return true, nil
 }
 
-func (s *Store) differences(ctx context.Context, shard *node.Shard, wanted map[string][]byte) (changes []node.Op, _ error) {
+func (s *Store) differences(ctx context.Context, shard *node.Shard, wanted map[string][]byte) (changes []difference, found int, _ error) {
 	paused, err := s.PausedKeys(ctx, shard)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	missing := maps.Clone(wanted)
 	for stored, err := range s.List(ctx, shard) {
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		delete(missing, stored.Key)
+		if stored.Value != nil { // A key without a value only has a pause.
+			found++
+		}
 		if value := wanted[stored.Key]; !bytes.Equal(value, stored.Value) {
-			changes = append(changes, s.storeOp(stored.Key, Record{value, paused[stored.Key]}))
+			changes = append(changes, difference{s.storeOp(stored.Key, Record{value, paused[stored.Key]}), effectOf(stored.Value, value)})
 		}
 	}
 	for key, value := range missing {
-		changes = append(changes, s.storeOp(key, Record{value, paused[key]}))
+		changes = append(changes, difference{s.storeOp(key, Record{value, paused[key]}), effectOf(nil, value)})
 	}
-	return changes, nil
+	return changes, found, nil
+}
+
+func effectOf(before, after []byte) Changes {
+	switch {
+	case before == nil:
+		return Changes{Added: 1}
+	case after == nil:
+		return Changes{Deleted: 1}
+	}
+	return Changes{Changed: 1}
 }

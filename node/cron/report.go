@@ -1,0 +1,67 @@
+package cron
+
+import (
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
+)
+
+// A failureReport reports a schedule whose function keeps failing. It follows the stored state, so all
+// calling nodes agree, wherever the attempts run. It measures time and does not count attempts, because a
+// daily schedule with MaxFailures may fail only once a day.
+type failureReport struct {
+	attempts *base.Attempts
+
+	mu    sync.Mutex  // guards the fields below
+	since time.Time   // when this node first saw the failure, or zero
+	timer *time.Timer // begins the report; nil unless a report is due or has begun
+}
+
+// observe takes an event of the state's record. Run itself reports a record that cannot be decoded.
+func (f *failureReport) observe(e node.Event) {
+	var st state
+	if e.Type != node.EventPut || decode(e.Record.Key, e.Record.Value, &st) != nil || !st.failing() {
+		f.end()
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.stopTimerLocked()
+	if f.since.IsZero() {
+		f.since = time.Now()
+	}
+	if st.Attempt.Failures == 1 && st.Attempt.Node != "" {
+		return // The first retry is running, and may need hours to succeed.
+	}
+	var timer *time.Timer
+	timer = time.AfterFunc(base.FailingTime-time.Since(f.since), func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if f.timer == timer {
+			f.attempts.Report()
+		}
+	})
+	f.timer = timer
+}
+
+func (f *failureReport) end() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.stopTimerLocked()
+	f.since = time.Time{}
+	f.attempts.Reset()
+}
+
+func (f *failureReport) stopTimerLocked() {
+	if f.timer != nil {
+		f.timer.Stop()
+		f.timer = nil
+	}
+}
+
+// failing reports whether an attempt has failed since the last completion, and further attempts will follow.
+func (s *state) failing() bool {
+	return s.ErrorDue.After(s.Last) && !s.Paused && !s.due(s.Next).IsZero()
+}

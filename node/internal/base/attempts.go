@@ -1,0 +1,114 @@
+package base
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+)
+
+// MaxWorkNames is how many names of one kind of work have totals of their own. Work that first fails
+// later shares the empty name.
+const MaxWorkNames = 50
+
+// overrunGrace is how long a function may take to return after its deadline.
+const overrunGrace = 2 * time.Second
+
+// errOverrun is the error of a function that ignores its deadline.
+var errOverrun = errors.New("the function has not returned after its deadline")
+
+// Attempts follows work whose caller knows when the work has succeeded. Unlike with Runs, a long attempt
+// does not end a row of failures, and attempts on other nodes can count. It is safe for concurrent use.
+type Attempts struct {
+	failures *Failures
+	work     Work
+	record   *failureRecord // nil unless the work has failed since the last Reset; guarded by failures.mu
+}
+
+// Attempts begins to follow some work. The caller must call Reset when the work ends.
+func (f *Failures) Attempts(w Work) *Attempts { return &Attempts{failures: f, work: w} }
+
+// Failed notes a failure on this node.
+func (a *Attempts) Failed() {
+	a.update(func(r *failureRecord) bool {
+		r.group.total++
+		return r.extendRow()
+	})
+}
+
+// FailedElsewhere notes a failure on another node, which is not part of this node's total.
+func (a *Attempts) FailedElsewhere() { a.update((*failureRecord).extendRow) }
+
+// Report marks the work as failing until the next Reset, for a caller that has its own evidence.
+func (a *Attempts) Report() { a.update(func(*failureRecord) bool { return true }) }
+
+func (a *Attempts) update(keepsFailing func(*failureRecord) bool) {
+	f := a.failures
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if a.record == nil {
+		a.record = f.addRecordLocked(a.work)
+	}
+	f.markLocked(a.record, keepsFailing(a.record))
+}
+
+// KeepsFailing reports whether the work is reported.
+func (a *Attempts) KeepsFailing() bool {
+	a.failures.mu.Lock()
+	defer a.failures.mu.Unlock()
+	return a.record != nil && a.record.KeepsFailing
+}
+
+// Reset forgets the row of failures, because the work has succeeded or ended.
+func (a *Attempts) Reset() {
+	f := a.failures
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if a.record != nil {
+		f.removeRecordLocked(a.record)
+		f.pruneLocked(a.work)
+		a.record = nil
+	}
+}
+
+// Count adds a failure to the total of some work, and has no other effect.
+func (f *Failures) Count(w Work) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.groupLocked(w).total++
+	f.pruneLocked(w)
+}
+
+// pruneLocked merges an unused group beyond MaxWorkNames into the group with the empty name. A program may
+// use new names for its elections without end.
+func (f *Failures) pruneLocked(w Work) {
+	w.Key = ""
+	g := f.groups[w]
+	if !g.surplus || len(g.records) > 0 || w.Name == "" {
+		return
+	}
+	delete(f.groups, w)
+	f.order = slices.DeleteFunc(f.order, func(other Work) bool { return other == w })
+	f.groupLocked(Work{Kind: w.Kind}).total += g.total
+}
+
+// WatchDeadline reports a function as stuck, and calls log, if the function is still running shortly
+// after the deadline of ctx. The caller must call returned when the function has returned.
+func (f *Failures) WatchDeadline(ctx context.Context, w Work, log func()) (returned func()) {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return func() {}
+	}
+	forget := make(chan func(), 1)
+	timer := time.AfterFunc(min(time.Until(deadline), syncx.Never/2)+overrunGrace, func() {
+		forget <- f.Stuck(w, errOverrun)
+		log()
+	})
+	return func() {
+		if !timer.Stop() {
+			(<-forget)()
+		}
+	}
+}
