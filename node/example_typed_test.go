@@ -18,7 +18,7 @@ func ExampleTyped() {
 	}
 	defer stop()
 
-	records := node.Typed[settings]{Shard: n.Shard("settings"), Validate: settings.validate}
+	records := node.Typed[settings]{Shard: n.Shard("settings/eu"), Decode: node.DecodeWithDefaults(settingsDefault()), Validate: settings.validate}
 	live, err := records.Live(ctx, "settings/eu", settingsDefault())
 	if err != nil {
 		fmt.Println(err)

@@ -64,7 +64,8 @@ func (e *CompactedError) Error() string {
 func (e *CompactedError) Unwrap() error { return ErrCompacted }
 
 // List returns the records whose keys begin with prefix, all as of one revision, which is
-// [Listing.Revision]. The read is linearizable.
+// [Listing.Revision]. The read is linearizable. The empty prefix includes the library's own records,
+// whose keys begin with "oarlock/".
 //
 // Records are fetched in pages of at most 1,000 records or 1 MiB while the listing is read, so ctx
 // must stay active until then.

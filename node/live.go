@@ -23,13 +23,15 @@ type liveState[T any] struct {
 	value    T
 	revision Revision
 	err      error
+	frozen   *frozenValue // not nil once the context has ended
 }
 
 // Live returns the value of key and keeps it up to date until ctx ends or the node stops. The value
 // is initial while the key has no record, including after a deletion.
 //
 // The context is the lifetime of the value, not a timeout for this call. A timeout or a deferred
-// cancel freezes the value, and only [Live.Err] reports that.
+// cancel freezes the value. [Live.Err] reports that. The log and [Node.Health] warn of it if ctx had a
+// deadline, or if the value is still read a minute later. A node that is stopping does not warn.
 //
 // Live returns once the current record has been read. It waits for a cluster and a quorum until ctx
 // ends. Its errors are those of [Shard.Watch].
@@ -61,6 +63,7 @@ func (t Typed[T]) Live(ctx context.Context, key string, initial T) (*Live[T], er
 // synced.
 func (l *Live[T]) follow(ctx context.Context, t Typed[T], key string, synced chan<- error) {
 	n, initial := t.Shard.n, l.Load()
+	established := false // the first read has succeeded
 	var reported *BadValue
 	report := func(v *BadValue) {
 		n.badValues.replace(reported, v)
@@ -70,15 +73,20 @@ func (l *Live[T]) follow(ctx context.Context, t Typed[T], key string, synced cha
 		switch e := t.event(e); {
 		case err != nil:
 			report(nil)
-			l.fail(err)
+			var frozen *frozenValue
+			if established && ctx.Err() != nil {
+				frozen = freeze(ctx, t.Shard, key)
+			}
+			l.fail(err, frozen)
 			trySend(synced, err)
 		case e.Type == EventSynced:
+			established = true
 			trySend(synced, nil)
 		case e.Err != nil:
 			n.rt.Log.Warn("a Live value is invalid, keeping the last good value or the default",
 				"shard", t.Shard.ID(), "key", key, "revision", uint64(e.Record.Mod), "err", e.Err)
 			report(&BadValue{Shard: t.Shard.ID(), Key: key, Revision: e.Record.Mod, Err: e.Err})
-			l.fail(e.Err)
+			l.fail(e.Err, nil)
 		case e.Type == EventDelete:
 			report(nil)
 			l.set(initial, 0)
@@ -102,15 +110,21 @@ func (l *Live[T]) set(value T, revision Revision) {
 	l.changed.Notify()
 }
 
-func (l *Live[T]) fail(err error) {
+func (l *Live[T]) fail(err error, frozen *frozenValue) {
 	was := *l.state.Load()
-	was.err = err
+	was.err, was.frozen = err, frozen
 	l.state.Store(&was)
 	l.changed.Notify()
 }
 
 // Load returns the last good value.
-func (l *Live[T]) Load() T { return l.state.Load().value }
+func (l *Live[T]) Load() T {
+	s := l.state.Load()
+	if s.frozen != nil {
+		s.frozen.warn()
+	}
+	return s.value
+}
 
 // Revision returns the revision of the record whose value [Live.Load] returns, or 0 for the initial
 // value.

@@ -28,6 +28,7 @@ type Typed[T any] struct {
 	Shard *Shard
 	// Encode and Decode convert values to and from bytes. If one is nil, JSON is used in its place.
 	// JSON may have a byte order mark or be UTF-16. A Decode function gets the bytes unchanged.
+	// A field that the JSON lacks is zero, unless Decode comes from [DecodeWithDefaults].
 	Encode func(T) ([]byte, error)
 	Decode func([]byte) (T, error)
 	// Validate, if not nil, rejects a value by returning an error. It is called before each write

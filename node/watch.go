@@ -57,6 +57,8 @@ type WatchOptions struct {
 // before or is in the node's zone, and from another replica if that one fails. A waiting watch
 // costs no extra goroutine.
 //
+// The watch begins when it is iterated, not when Watch is called. Use Initial or From to see earlier changes.
+//
 // The consumer may be slow. It blocks nothing else and retains one page of up to 1 MiB. If it falls
 // behind the history (see [Config.History]), the watch ends with [ErrCompacted], unless
 // [WatchOptions.Relist] is set.

@@ -31,6 +31,10 @@ type Flags struct {
 	Banner      string // shown to all customers
 }
 
+// defaults apply while there is no record, and to each field that the record lacks, such as a field that
+// a later release adds.
+func defaults() Flags { return Flags{NewCheckout: 0, Banner: ""} }
+
 // validate runs before each write. It also runs after each read, because another program may have
 // written the record.
 func validate(f Flags) error {
@@ -49,8 +53,9 @@ func setup(ctx context.Context, a *app.App) (err error) {
 	if err := a.Node.Ready(ctx); err != nil {
 		return err
 	}
-	s := &shop{flags: node.Typed[Flags]{Shard: a.Node.Shard("flags"), Validate: validate}}
-	s.live, err = s.flags.Live(ctx, key, Flags{}) // Flags{} is the default.
+	// With the record's key as the shard key, the oarlock command finds the record without a flag.
+	s := &shop{flags: node.Typed[Flags]{Shard: a.Node.Shard(key), Decode: node.DecodeWithDefaults(defaults()), Validate: validate}}
+	s.live, err = s.flags.Live(ctx, key, defaults())
 	if err != nil {
 		return err
 	}
@@ -89,7 +94,10 @@ func (s *shop) changeFlags(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	revision, err := s.flags.Update(r.Context(), key, func(f Flags, _ bool) (Flags, error) {
+	revision, err := s.flags.Update(r.Context(), key, func(f Flags, found bool) (Flags, error) {
+		if !found {
+			f = defaults()
+		}
 		if patch.NewCheckout != nil {
 			f.NewCheckout = *patch.NewCheckout
 		}

@@ -1,0 +1,63 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+)
+
+const (
+	// A program may cancel its contexts before it stops its node. A canceled context with a deadline is
+	// probably a timeout with a deferred cancel. Any other context may be that of a signal, after which
+	// the program still serves requests for a while.
+	canceledTimeoutGrace = 2 * time.Second
+	canceledGrace        = time.Minute
+	// frozenWarningTime is how long Health names a frozen value. A later Load repeats the warning.
+	frozenWarningTime = 5 * time.Minute
+)
+
+// A frozenValue is a Live value whose context has ended while its node is running.
+type frozenValue struct {
+	shard      *Shard
+	key        string
+	cause      error
+	quietUntil time.Time
+}
+
+// freeze notes that ctx, the context of a Live value, has ended. It warns of a timeout even if the value
+// is never read again, because the program may have copied the value.
+func freeze(ctx context.Context, s *Shard, key string) *frozenValue {
+	f := &frozenValue{shard: s, key: key, cause: context.Cause(ctx)}
+	switch _, hasDeadline := ctx.Deadline(); {
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		f.warn()
+	case hasDeadline:
+		f.quietUntil = time.Now().Add(canceledTimeoutGrace)
+		time.AfterFunc(canceledTimeoutGrace, f.warn)
+	default:
+		f.quietUntil = time.Now().Add(canceledGrace)
+	}
+	return f
+}
+
+// warn logs the value and names it in Health, unless its key already has a warning or the node stops.
+func (f *frozenValue) warn() {
+	n := f.shard.n
+	if time.Now().Before(f.quietUntil) || n.rt.Stopping() || n.stopping() {
+		return
+	}
+	w := base.Work{Kind: base.WorkLive, Name: f.key}
+	if _, warned := n.badValues.frozenKeys.LoadOrStore(f.key, nil); warned {
+		return
+	}
+	n.rt.Log.Warn("a Live value gets no more updates, because its context has ended: give Live a context without a timeout that lasts as long as the value is used",
+		"shard", f.shard.ID(), "key", f.key, "err", f.cause)
+	n.rt.Failures.SetWarning(w, fmt.Sprintf("the Live value of key %.128q gets no more updates, because its context has ended", f.key))
+	time.AfterFunc(frozenWarningTime, func() {
+		n.rt.Failures.SetWarning(w, "")
+		n.badValues.frozenKeys.Delete(f.key)
+	})
+}
