@@ -14,7 +14,7 @@ import (
 )
 
 const guideHeader = `package main
-import ("context"; "database/sql"; "flag"; "fmt"; "log"; "net/http"; "os"; "os/signal"; "strconv"; "sync/atomic"; "syscall"; "time")
+import ("context"; "database/sql"; "errors"; "flag"; "fmt"; "log"; "net/http"; "os"; "os/signal"; "strconv"; "sync/atomic"; "syscall"; "time")
 import _ "github.com/jackc/pgx/v5/stdlib"
 `
 
@@ -40,10 +40,12 @@ func TestGuide(t *testing.T) {
 	_, err = db.pool.Exec(t.Context(), blocks("sql"))
 	must(t, err)
 
+	db.server.stop(syscall.SIGINT) // The node must start without its database.
 	addr := freeAddress(t)
 	p := startProcess(t, "billing", func(span) {}, program, "-http", addr, "-database", db.dsn, "-oarlock-dir", t.TempDir(),
 		"-oarlock-bind=127.0.0.1:0", "-oarlock-bootstrap=1", "-oarlock-shards=2", "-oarlock-shutdown-delay=0s")
 	awaitAnswer(t, addr+"/ops/readyz", "ok")
+	db.start()
 	awaitAnswer(t, addr+"/tenants/acme/meter", "acme")
 	await(t, "the writes of the task and of Own", func() bool {
 		return db.number("SELECT count(*) FROM tenants WHERE used > 0 AND audited IS NOT NULL") == 1
@@ -57,5 +59,12 @@ func TestGuide(t *testing.T) {
 	_, err = send(http.MethodPut, addr+"/limit/7", "")
 	must(t, err)
 	awaitAnswer(t, addr+"/limit", "7")
+
+	_, err = db.pool.Exec(t.Context(), "INSERT INTO tenants (name, price) SELECT i::text, 1 FROM generate_series(1, 100) i")
+	must(t, err)
+	await(t, "the writes of many tasks", func() bool { return db.number("SELECT count(*) FROM tenants WHERE used < 2") == 0 })
+	if got := db.number("SELECT sum(sessions)::int FROM pg_stat_database"); got > 50 {
+		t.Errorf("got %d connections in all, want at most 50", got)
+	}
 	must(t, p.stop(syscall.SIGTERM))
 }
