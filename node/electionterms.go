@@ -26,9 +26,12 @@ func (s *Shard) reportedLead(ctx context.Context, name string, fn func(context.C
 		}
 		began := time.Now()
 		err := fn(held, l)
+		ended := l.hold().CheckStrict()
+		// A function that resigns and then returns an error of its own has failed.
+		steppedDown := errors.Is(ended, ErrNotHeld) && (errors.Is(err, context.Canceled) || errors.Is(err, ErrNotHeld))
 		switch {
-		case ctx.Err() != nil || l.interrupted(err):
-		case err == nil:
+		case ctx.Err() != nil || errors.Is(ended, ErrLost): // The result says nothing about the work.
+		case err == nil || steppedDown:
 			tracker.Succeeded(l.Token())
 		default:
 			s.n.rt.Log.Warn("the function of Lead failed", "election", name, "shard", s.ID(), "token", uint64(l.Token()), "err", err)
@@ -36,16 +39,6 @@ func (s *Shard) reportedLead(ctx context.Context, name string, fn func(context.C
 		}
 		return err
 	})
-}
-
-// interrupted reports whether the end of the leadership explains the result of its function. A function
-// that resigns and then returns an error of its own has failed.
-func (l *Leadership) interrupted(result error) bool {
-	ended := l.hold().CheckStrict()
-	if errors.Is(ended, ErrNotHeld) {
-		return errors.Is(result, context.Canceled) || errors.Is(result, ErrNotHeld)
-	}
-	return ended != nil
 }
 
 func (s *Shard) trackTerms(name string, w base.Work) *terms.Tracker {

@@ -87,7 +87,7 @@ func describeFailingKeys(s base.FailureSummary) string {
 	case base.WorkOwn:
 		text = "the callback of Own keeps failing for shard " + s.FirstKey
 	case base.WorkLead:
-		text = fmt.Sprintf("the function of Lead keeps failing for election %.128q in shard %s", s.Name, s.FirstKey)
+		text = fmt.Sprintf("the leader of election %.128q keeps failing in shard %s", s.Name, s.FirstKey)
 	case base.WorkPool:
 		text = fmt.Sprintf("the callback of pool %q keeps failing for partition %s", s.Name, s.FirstKey)
 	case base.WorkTask:

@@ -30,8 +30,8 @@ type liveState[T any] struct {
 // is initial while the key has no record, including after a deletion.
 //
 // The context is the lifetime of the value, not a timeout for this call. A timeout or a deferred
-// cancel freezes the value. [Live.Err] reports that. The log and [Node.Health] warn of it if ctx had a
-// deadline, or if the value is still read a minute later. A node that is stopping does not warn.
+// cancel freezes the value. [Live.Err] reports that. The log warns of it if ctx had a deadline, and
+// the log and [Node.Health] warn if the value stays in use. A node that is stopping does not warn.
 //
 // Live returns once the current record has been read. It waits for a cluster and a quorum until ctx
 // ends. Its errors are those of [Shard.Watch].
@@ -140,4 +140,10 @@ func (l *Live[T]) Err() error { return l.state.Load().err }
 
 // Changed returns a channel that is closed at the next change. To miss no change, get the channel
 // first, then call [Live.Load], and then wait on the channel.
-func (l *Live[T]) Changed() <-chan struct{} { return l.changed.Next() }
+func (l *Live[T]) Changed() <-chan struct{} {
+	next := l.changed.Next()
+	if frozen := l.state.Load().frozen; frozen != nil {
+		frozen.noteWaiter()
+	}
+	return next
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -21,14 +22,15 @@ const (
 
 // A frozenValue is a Live value whose context has ended while its node is running.
 type frozenValue struct {
-	shard      *Shard
-	key        string
-	cause      error
-	quietUntil time.Time
+	shard           *Shard
+	key             string
+	cause           error
+	quietUntil      time.Time
+	logged, awaited atomic.Bool
 }
 
-// freeze notes that ctx, the context of a Live value, has ended. It warns of a timeout even if the value
-// is never read again, because the program may have copied the value.
+// freeze notes that ctx, the context of a Live value, has ended. After a cancellation, Health names the
+// value only if it is still used, because a value may belong to one request.
 func freeze(ctx context.Context, s *Shard, key string) *frozenValue {
 	f := &frozenValue{shard: s, key: key, cause: context.Cause(ctx)}
 	switch _, hasDeadline := ctx.Deadline(); {
@@ -36,25 +38,43 @@ func freeze(ctx context.Context, s *Shard, key string) *frozenValue {
 		f.warn()
 	case hasDeadline:
 		f.quietUntil = time.Now().Add(canceledTimeoutGrace)
-		time.AfterFunc(canceledTimeoutGrace, f.warn)
+		time.AfterFunc(canceledTimeoutGrace, f.log)
 	default:
 		f.quietUntil = time.Now().Add(canceledGrace)
 	}
 	return f
 }
 
-// warn logs the value and names it in Health, unless its key already has a warning or the node stops.
+// noteWaiter notes a call of Changed. A program that copies the value at each change never reads it again.
+func (f *frozenValue) noteWaiter() {
+	if !f.awaited.Swap(true) {
+		time.AfterFunc(time.Until(f.quietUntil), f.warn)
+	}
+}
+
+func (f *frozenValue) quiet() bool {
+	n := f.shard.n
+	return time.Now().Before(f.quietUntil) || n.rt.Stopping() || n.stopping()
+}
+
+func (f *frozenValue) log() {
+	if !f.quiet() && !f.logged.Swap(true) {
+		f.shard.n.rt.Log.Warn("a Live value gets no more updates, because its context has ended: give Live a context that lasts as long as the value is used",
+			"shard", f.shard.ID(), "key", f.key, "err", f.cause)
+	}
+}
+
+// warn logs the value and names it in Health, unless its key already has a warning.
 func (f *frozenValue) warn() {
 	n := f.shard.n
-	if time.Now().Before(f.quietUntil) || n.rt.Stopping() || n.stopping() {
+	if f.quiet() {
 		return
 	}
 	w := base.Work{Kind: base.WorkLive, Name: f.key}
 	if _, warned := n.badValues.frozenKeys.LoadOrStore(f.key, nil); warned {
 		return
 	}
-	n.rt.Log.Warn("a Live value gets no more updates, because its context has ended: give Live a context without a timeout that lasts as long as the value is used",
-		"shard", f.shard.ID(), "key", f.key, "err", f.cause)
+	f.log()
 	n.rt.Failures.SetWarning(w, fmt.Sprintf("the Live value of key %.128q gets no more updates, because its context has ended", f.key))
 	time.AfterFunc(frozenWarningTime, func() {
 		n.rt.Failures.SetWarning(w, "")

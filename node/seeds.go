@@ -104,13 +104,17 @@ func (n *Node) reportedDiscover(discover func(context.Context) ([]string, error)
 	return func(ctx context.Context) ([]string, error) {
 		defer n.rt.Failures.WatchDeadline(ctx, w, func() { n.rt.Log.Warn("Config.Discover has not returned after its deadline") })()
 		seeds, err := discover(ctx)
-		if err == nil {
+		failure := err
+		if err == nil && len(seeds) == 0 && n.hasStoringPeers() {
+			failure = errors.New("the answer has no addresses")
+		}
+		if failure == nil {
 			attempts.Reset()
 			return seeds, nil
 		}
 		attempts.Failed()
 		if attempts.KeepsFailing() {
-			n.rt.Log.Warn("Config.Discover keeps failing", "err", err)
+			n.rt.Log.Warn("Config.Discover keeps failing", "err", failure)
 		}
 		return seeds, err
 	}
@@ -139,7 +143,13 @@ func (n *Node) isolated() bool {
 	if len(n.peers.Gossip.Select(stores)) > 0 {
 		return false
 	}
-	return slices.ContainsFunc(cl.Nodes(), func(id string) bool { return id != n.ID() })
+	return n.hasStoringPeers()
+}
+
+// hasStoringPeers reports whether other nodes store replicas of this node's cluster.
+func (n *Node) hasStoringPeers() bool {
+	cl := n.cluster.Load()
+	return cl != nil && slices.ContainsFunc(cl.Nodes(), func(id string) bool { return id != n.ID() })
 }
 
 // problems returns the likely causes if the node is isolated, or if shards may have stopped for good.

@@ -11,8 +11,12 @@ import (
 //
 //	limits := node.Typed[Limits]{Shard: s, Decode: node.DecodeWithDefaults(defaults)}
 //
-// Nested structs get their defaults too. A stored map or slice replaces its default as a whole. Do not
-// tag a field that has a default with omitempty or omitzero, because a written zero would read as the default.
+// A nested struct gets its defaults too. A stored map or slice replaces its default as a whole, so its
+// elements need an UnmarshalJSON method for their defaults. Do not tag a field that has a default with
+// omitempty or omitzero, because a written zero would read as the default.
+//
+// Nothing is decoded while there is no record. Pass the defaults to [Typed.Live] too, and start from them
+// if [Typed.Update] finds no record.
 //
 // The defaults are copied through JSON, so results share no memory, and fields that JSON omits stay zero.
 // If JSON cannot encode the defaults, the function returns that error.

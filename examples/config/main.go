@@ -33,7 +33,7 @@ type Flags struct {
 
 // defaults apply while there is no record, and to each field that the record lacks, such as a field that
 // a later release adds.
-func defaults() Flags { return Flags{NewCheckout: 0, Banner: ""} }
+func defaults() Flags { return Flags{Banner: "Welcome"} }
 
 // validate runs before each write. It also runs after each read, because another program may have
 // written the record.

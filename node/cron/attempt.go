@@ -115,7 +115,7 @@ func (r *runner) call(ctx context.Context, job Job) (err error) {
 		ctx, cancel = context.WithTimeout(ctx, r.opts.Timeout)
 		defer cancel()
 		defer r.failures().WatchDeadline(ctx, r.work, func() {
-			r.opts.Logger.Warn("cron run has not returned after its timeout, and blocks the schedule", "due", job.Due, "timeout", r.opts.Timeout)
+			r.opts.Logger.Warn("cron run has not returned after its timeout", "due", job.Due, "timeout", r.opts.Timeout)
 		})()
 	}
 	return r.fn(base.InForeground(ctx), job)

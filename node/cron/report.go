@@ -8,6 +8,10 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 )
 
+// skipReportTime is how long a due time that MaxFailures has skipped is reported. It covers the gap between
+// daily runs. The next success of a rarer schedule may be weeks away, and the alert must not last that long.
+const skipReportTime = 26 * time.Hour
+
 // A failureReport reports a schedule whose function keeps failing. It follows the stored state, so all
 // calling nodes agree, wherever the attempts run. It measures time and does not count attempts, because a
 // daily schedule with MaxFailures may fail only once a day.
@@ -16,7 +20,7 @@ type failureReport struct {
 
 	mu    sync.Mutex  // guards the fields below
 	since time.Time   // when this node first saw the failure, or zero
-	timer *time.Timer // begins the report; nil unless a report is due or has begun
+	timer *time.Timer // begins or ends the report
 }
 
 // observe takes an event of the state's record. Run itself reports a record that cannot be decoded.
@@ -32,15 +36,26 @@ func (f *failureReport) observe(e node.Event) {
 	if f.since.IsZero() {
 		f.since = time.Now()
 	}
-	if st.Attempt.Failures == 1 && st.Attempt.Node != "" {
-		return // The first retry is running, and may need hours to succeed.
+	if st.Attempt.Failures <= 1 && st.Attempt.Node != "" {
+		return // The first retry, or the run after a skip, may need hours to succeed. It begins no report.
 	}
+	f.afterLocked(base.FailingTime-time.Since(f.since), func() {
+		f.attempts.Report()
+		if skipped := st.Attempt.Count == 0; skipped && len(st.History) > 0 {
+			last := st.History[0]
+			f.afterLocked(time.Until(last.Began.Add(last.Took+skipReportTime)), f.attempts.Reset)
+		}
+	})
+}
+
+// afterLocked calls fn with the mutex held after d, unless the timer has been stopped by then.
+func (f *failureReport) afterLocked(d time.Duration, fn func()) {
 	var timer *time.Timer
-	timer = time.AfterFunc(base.FailingTime-time.Since(f.since), func() {
+	timer = time.AfterFunc(d, func() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if f.timer == timer {
-			f.attempts.Report()
+			fn()
 		}
 	})
 	f.timer = timer

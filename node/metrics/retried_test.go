@@ -3,6 +3,7 @@
 package metrics
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,7 @@ import (
 	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/discovery"
 	"github.com/oarlock/oarlock/node/entity"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 	"github.com/oarlock/oarlock/node/pool"
@@ -64,10 +66,13 @@ func (s subject) lead() {
 	s.n.ShardAt(1).Lead(s.ctx, "billing", func(ctx context.Context, _ *node.Leadership) error { return s.endless(ctx) })
 }
 
+// Each healthy term is too short to count as a success by its length.
 func (s subject) leadAndResign() {
 	s.n.ShardAt(1).Lead(s.ctx, "billing", func(ctx context.Context, l *node.Leadership) error {
-		defer l.Resign(s.ctx)
-		return s.endless(ctx)
+		err := s.once(ctx)
+		syncx.Sleep(ctx, time.Second)
+		l.Resign(s.ctx)
+		return cmp.Or(err, ctx.Err())
 	})
 }
 
@@ -128,7 +133,7 @@ func failsSlowly(<-chan struct{}) error {
 // Each function of the user that oarlock retries is reported on every node while it keeps failing, and no
 // longer after a success. Only the log has the error.
 func TestRetriedWork(t *testing.T) {
-	const election, late = `Lead keeps failing for election "billing"`, "has not returned after its"
+	const election, late = `election "billing" keeps failing`, "has not returned after its"
 	for name, row := range map[string]struct {
 		run                         func(subject) // nil for Config.Discover
 		fault                       fault
@@ -151,6 +156,7 @@ func TestRetriedWork(t *testing.T) {
 		"Message":       {subject.message, fails, "message,billing", `"bank" keeps failing`, secretError, true},
 		"Check":         {subject.check, fails, "check,billing", `service "billing" keeps failing`, secretError, false},
 		"Discover":      {nil, fails, "discover,", "Discover keeps failing", secretError, false},
+		"DiscoverEmpty": {nil, func(<-chan struct{}) error { return nil }, "discover,", "Discover keeps failing", "no addresses", false},
 		"DiscoverHangs": {nil, hangs, "discover,", "Discover hangs", late, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -165,7 +171,12 @@ func TestRetriedWork(t *testing.T) {
 			configure := func(_ int, c *node.Config) {
 				c.Logger = log.Logger(hclog.Warn)
 				if seeds := c.Join; row.run == nil {
-					c.Discover = func(ctx context.Context) ([]string, error) { return seeds, once(ctx) }
+					c.Discover = func(ctx context.Context) ([]string, error) {
+						if broken.Load() != nil {
+							return nil, once(ctx)
+						}
+						return seeds, nil
+					}
 				}
 			}
 			harness.Run(t, 3, &nodetest.Options{NoReplicas: 2, Config: configure}, func(t *testing.T, c *nodetest.Cluster) {
@@ -228,7 +239,7 @@ func TestRetriedWork_Quiet(t *testing.T) {
 			return nil, nil
 		}
 		rotatingLeader := func(ctx context.Context, l *node.Leadership) error {
-			if terms.Add(1) == 1 {
+			if terms.Add(1)%3 == 1 {
 				return fails(nil)
 			}
 			time.Sleep(5 * time.Second)
@@ -280,13 +291,13 @@ func TestRetriedWork_SuccessElsewhere(t *testing.T) {
 			t.Errorf("got %d queries in five minutes, want 6 to 40", got)
 		}
 		wantReported(t, c, "node-5, node-6: Sync of", "sync,billing", true)
-		wantReported(t, c, "node-5, node-6: the function of Lead", "lead,billing", true)
+		wantReported(t, c, "node-5, node-6: the leader", "lead,billing", true)
 
 		healthy := subject{ctx: t.Context(), n: c.Node(0), once: func(context.Context) error { return nil }}
 		go healthy.lead() // Stops with the test.
 		go healthy.sync() // Stops with the test.
 		time.Sleep(70 * time.Second)
 		wantReported(t, c, "Sync of", "sync,billing", false)
-		wantReported(t, c, "of Lead", "lead,billing", false)
+		wantReported(t, c, "the leader of", "lead,billing", false)
 	})
 }

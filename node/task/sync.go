@@ -98,7 +98,7 @@ func (s *Set[T]) callList(ctx context.Context, timeout time.Duration, list func(
 	ctx, cancel := context.WithTimeout(base.InForeground(ctx), timeout)
 	defer cancel()
 	defer l.rt.Failures.WatchDeadline(ctx, l.syncWork(), func() {
-		l.log.Warn("the function of Sync has not returned after its deadline, so no node syncs the task set", "timeout", timeout)
+		l.log.Warn("the function of Sync has not returned after its deadline", "timeout", timeout)
 	})()
 	return list(ctx)
 }

@@ -2,7 +2,6 @@ package base
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -16,11 +15,8 @@ const MaxWorkNames = 50
 // overrunGrace is how long a function may take to return after its deadline.
 const overrunGrace = 2 * time.Second
 
-// errOverrun is the error of a function that ignores its deadline.
-var errOverrun = errors.New("the function has not returned after its deadline")
-
 // Attempts follows work whose caller knows when the work has succeeded. Unlike with Runs, a long attempt
-// does not end a row of failures, and attempts on other nodes can count. It is safe for concurrent use.
+// does not end a streak of failures, and attempts on other nodes can count. It is safe for concurrent use.
 type Attempts struct {
 	failures *Failures
 	work     Work
@@ -34,12 +30,12 @@ func (f *Failures) Attempts(w Work) *Attempts { return &Attempts{failures: f, wo
 func (a *Attempts) Failed() {
 	a.update(func(r *failureRecord) bool {
 		r.group.total++
-		return r.extendRow()
+		return r.extendStreak()
 	})
 }
 
 // FailedElsewhere notes a failure on another node, which is not part of this node's total.
-func (a *Attempts) FailedElsewhere() { a.update((*failureRecord).extendRow) }
+func (a *Attempts) FailedElsewhere() { a.update((*failureRecord).extendStreak) }
 
 // Report marks the work as failing until the next Reset, for a caller that has its own evidence.
 func (a *Attempts) Report() { a.update(func(*failureRecord) bool { return true }) }
@@ -61,7 +57,7 @@ func (a *Attempts) KeepsFailing() bool {
 	return a.record != nil && a.record.KeepsFailing
 }
 
-// Reset forgets the row of failures, because the work has succeeded or ended.
+// Reset forgets the streak of failures, because the work has succeeded or ended.
 func (a *Attempts) Reset() {
 	f := a.failures
 	f.mu.Lock()
@@ -103,7 +99,12 @@ func (f *Failures) WatchDeadline(ctx context.Context, w Work, log func()) (retur
 	}
 	forget := make(chan func(), 1)
 	timer := time.AfterFunc(min(time.Until(deadline), syncx.Never/2)+overrunGrace, func() {
-		forget <- f.Stuck(w, errOverrun)
+		hang := f.Attempts(w)
+		hang.update(func(r *failureRecord) bool {
+			r.stuck = true
+			return true
+		})
+		forget <- hang.Reset
 		log()
 	})
 	return func() {

@@ -120,8 +120,8 @@ type failureRecord struct {
 	timer    *time.Timer   // notes the recovery during a run
 }
 
-// extendRow counts a failure, and reports whether the work now keeps failing.
-func (r *failureRecord) extendRow() bool {
+// extendStreak counts a failure, and reports whether the work now keeps failing.
+func (r *failureRecord) extendStreak() bool {
 	r.At = time.Now()
 	if r.Count == 0 {
 		r.first = r.At
@@ -328,7 +328,7 @@ func (runs *Runs) Failed(err error) (pause time.Duration) {
 	r.group.total++
 	r.Error = text
 	r.recovery = max(r.recovery, RecoveryTime(lasted))
-	f.markLocked(r, r.extendRow())
+	f.markLocked(r, r.extendStreak())
 	return runs.backoff.Next(runs.began)
 }
 

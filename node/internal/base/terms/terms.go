@@ -43,8 +43,8 @@ type outcomes struct {
 	Lasted    time.Duration `json:"lasted,omitzero"`    // how long the failed attempt lasted
 }
 
-// A row is a sequence of failed terms. The zero value means that the work is not known to fail.
-type row struct {
+// A streak is a sequence of failed terms. The zero value means that the work is not known to fail.
+type streak struct {
 	first, last fsm.Token
 	firstLasted time.Duration
 	laterLasted time.Duration // the longest attempt after the first
@@ -55,19 +55,18 @@ type Tracker struct {
 	rt       *base.Runtime
 	election Election
 	attempts *base.Attempts
-	endless  bool // the work does not return while it is healthy, so a long term is a success
 	remove   func()
 	poller   sync.WaitGroup
 
 	mu          sync.Mutex // guards the fields below
 	own         outcomes
-	row         row
-	stopPolling context.CancelFunc // nil without a row
+	streak      streak
+	stopPolling context.CancelFunc // nil without a streak
 }
 
 // Track begins to follow a candidate's work. The caller must close the result.
 func Track(rt *base.Runtime, e Election, w base.Work) *Tracker {
-	t := &Tracker{rt: rt, election: e, attempts: rt.Failures.Attempts(w), endless: w.Kind == base.WorkLead}
+	t := &Tracker{rt: rt, election: e, attempts: rt.Failures.Attempts(w)}
 	t.remove = e.Answer(func() ([]byte, error) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -83,12 +82,12 @@ func (t *Tracker) Failed(token fsm.Token, lasted time.Duration) {
 	t.own.Failed, t.own.Lasted = token, lasted
 	t.attempts.Failed()
 	if t.stopPolling != nil {
-		t.row.extend(t.own)
+		t.streak.extend(t.own)
 		return
 	}
 	ctx, cancel := context.WithCancel(t.rt.Ctx)
-	t.row, t.stopPolling = row{first: token, last: token, firstLasted: lasted}, cancel
-	t.poller.Go(func() { t.poll(ctx) }) // Stops with the row or the node.
+	t.streak, t.stopPolling = streak{first: token, last: token, firstLasted: lasted}, cancel
+	t.poller.Go(func() { t.poll(ctx) }) // Stops with the streak or the node.
 }
 
 // Succeeded notes that the work has succeeded in a term of this node.
@@ -96,22 +95,22 @@ func (t *Tracker) Succeeded(token fsm.Token) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.own.Succeeded = token
-	t.endRowLocked()
+	t.endStreakLocked()
 }
 
 // Close ends this node's report.
 func (t *Tracker) Close() {
 	t.remove()
 	t.mu.Lock()
-	t.endRowLocked()
+	t.endStreakLocked()
 	t.mu.Unlock()
 	t.poller.Wait()
 }
 
-func (t *Tracker) endRowLocked() {
+func (t *Tracker) endStreakLocked() {
 	if t.stopPolling != nil {
 		t.stopPolling()
-		t.row, t.stopPolling = row{}, nil
+		t.streak, t.stopPolling = streak{}, nil
 		t.attempts.Reset()
 	}
 }
@@ -141,49 +140,50 @@ func (t *Tracker) current(ctx context.Context) Term {
 	return term
 }
 
-// consult asks the leader of a term, which has lasted at least age, and extends or ends the row.
+// consult asks the leader of a term, which has lasted at least age, and extends or ends the streak.
 func (t *Tracker) consult(ctx context.Context, term Term, age time.Duration) {
 	if term == (Term{}) {
 		return
 	}
-	peer, err := t.ask(ctx, term.Node)
+	peer := t.ask(ctx, term.Node)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if ctx.Err() != nil { // The row has ended, and another row may have begun.
+	if ctx.Err() != nil { // The streak has ended, and another streak may have begun.
 		return
 	}
-	// A failed term ends soon. The age is thus the only evidence about a leader that does not answer, as
-	// in release 0.7.0.
-	lastedLong := (t.endless || err != nil) && age >= t.recoveryLocked()
+	// A healthy function of Lead never returns, and a leader of release 0.7.0 does not answer. A long term
+	// is therefore a success too.
+	lastedLong := peer.Failed != term.Token && age >= t.recoveryLocked()
 	switch {
-	case peer.Succeeded > t.row.first || lastedLong:
-		t.endRowLocked()
-	case peer.Failed > t.row.last:
-		t.row.extend(peer)
+	case peer.Succeeded > t.streak.first || lastedLong:
+		t.endStreakLocked()
+	case peer.Failed > t.streak.last:
+		t.streak.extend(peer)
 		t.attempts.FailedElsewhere()
 	}
 }
 
-func (t *Tracker) ask(ctx context.Context, node string) (peer outcomes, _ error) {
+// ask returns no outcomes for a node that does not answer.
+func (t *Tracker) ask(ctx context.Context, node string) (peer outcomes) {
 	ctx, cancel := context.WithTimeout(ctx, t.rt.AttemptTimeout())
 	defer cancel()
 	answer, err := t.election.Ask(ctx, node)
-	if err == nil {
-		err = json.Unmarshal(answer, &peer)
+	if err != nil || json.Unmarshal(answer, &peer) != nil {
+		return outcomes{}
 	}
-	return peer, err
+	return peer
 }
 
-// recoveryLocked returns how long a term must last to end the row. The first attempt may have worked for
+// recoveryLocked returns how long a term must last to end the streak. The first attempt may have worked for
 // days before it failed, so its length counts only until the later attempts show how the work fails.
 func (t *Tracker) recoveryLocked() time.Duration {
 	if t.attempts.KeepsFailing() {
-		return base.RecoveryTime(t.row.laterLasted)
+		return base.RecoveryTime(t.streak.laterLasted)
 	}
-	return base.RecoveryTime(max(t.row.firstLasted, t.row.laterLasted))
+	return base.RecoveryTime(max(t.streak.firstLasted, t.streak.laterLasted))
 }
 
-func (r *row) extend(o outcomes) {
+func (r *streak) extend(o outcomes) {
 	r.last = max(r.last, o.Failed)
 	r.laterLasted = max(r.laterLasted, o.Lasted)
 }

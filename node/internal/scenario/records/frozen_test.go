@@ -23,10 +23,14 @@ func TestLive_Frozen(t *testing.T) {
 		timeout          time.Duration
 		cancel, shutdown bool
 		readFor          time.Duration
+		awaits           bool
 		wantWarnings     int
+		wantOnlyLog      bool
 	}{
 		"Timeout":             {timeout: time.Second, wantWarnings: 1},
-		"DeferredCancel":      {timeout: time.Hour, cancel: true, wantWarnings: 1},
+		"DeferredCancel":      {timeout: time.Hour, cancel: true, readFor: 5 * time.Second, wantWarnings: 1},
+		"OneRequest":          {timeout: time.Hour, cancel: true, wantWarnings: 1, wantOnlyLog: true},
+		"CanceledButAwaited":  {cancel: true, readFor: time.Second, awaits: true, wantWarnings: 1},
 		"CanceledButRead":     {cancel: true, readFor: 70 * time.Second, wantWarnings: 1},
 		"CanceledAndDropped":  {cancel: true},
 		"SlowShutdown":        {cancel: true, readFor: 30 * time.Second, shutdown: true},
@@ -60,6 +64,9 @@ func TestLive_Frozen(t *testing.T) {
 					time.Sleep(time.Second)
 					live.Load()
 				}
+				if row.awaits {
+					live.Changed()
+				}
 				if row.shutdown {
 					c.Shutdown(0)
 				}
@@ -67,7 +74,9 @@ func TestLive_Frozen(t *testing.T) {
 				if got := log.Count(text); got != row.wantWarnings {
 					t.Errorf("got %d warnings in the log, want %d", got, row.wantWarnings)
 				}
-				if !row.shutdown {
+				if row.wantOnlyLog {
+					wantInHealth(0)
+				} else if !row.shutdown {
 					wantInHealth(row.wantWarnings)
 					time.Sleep(5 * time.Minute)
 					wantInHealth(0)
