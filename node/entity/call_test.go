@@ -151,7 +151,7 @@ func TestCall_Cycles(t *testing.T) {
 // A stuck entity refuses further calls, and other entities still answer.
 func TestCall_Overload(t *testing.T) {
 	setup{}.run(t, func(t *testing.T, r *rig) {
-		r.start("a", edit(func(*Entity[account]) { time.Sleep(time.Second) }))
+		r.start("a", edit(func(*Entity[account]) { time.Sleep(6 * time.Second) })) // The calls arrive gradually.
 		var rejected atomic.Int32
 		harness.Concurrently(maxQueued, func(int) {
 			if err := r.try(t.Context(), "a", read); err != nil {
