@@ -21,18 +21,20 @@ func main() { worker.Main() }
 
 // A release is a version that the lab can mix in.
 type release struct {
-	format uint32 // the newest cluster format that it supports
-	tags   string // the build tags that exclude the workloads whose API it lacks
+	format           uint32 // the newest cluster format that it supports
+	failingWorkStays bool   // failing work does not move to another node
+	tags             string // the build tags that exclude the workloads whose API it lacks
 }
 
 func releases() map[string]release {
 	return map[string]release{
-		"0.1.0": {1, "released,before0.6.0,before0.5.0,before0.4.0,before0.3.0,before0.2.0"},
-		"0.2.0": {2, "released,before0.6.0,before0.5.0,before0.4.0,before0.3.0"},
-		"0.3.0": {3, "released,before0.6.0,before0.5.0,before0.4.0"},
-		"0.4.0": {4, "released,before0.6.0,before0.5.0"},
-		"0.5.0": {5, "released,before0.6.0"},
-		"0.6.0": {6, "released"},
+		"0.1.0": {1, true, "released,before0.6.0,before0.5.0,before0.4.0,before0.3.0,before0.2.0"},
+		"0.2.0": {2, true, "released,before0.6.0,before0.5.0,before0.4.0,before0.3.0"},
+		"0.3.0": {3, true, "released,before0.6.0,before0.5.0,before0.4.0"},
+		"0.4.0": {4, true, "released,before0.6.0,before0.5.0"},
+		"0.5.0": {5, true, "released,before0.6.0"},
+		"0.6.0": {6, true, "released"},
+		"0.7.0": {6, false, "released"},
 	}
 }
 

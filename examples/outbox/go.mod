@@ -6,7 +6,7 @@ go 1.26.0
 require (
 	github.com/go-chi/chi/v5 v5.5.0
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/oarlock/oarlock v0.0.0-00010101000000-000000000000
+	github.com/oarlock/oarlock v0.0.0-20270101152132-9bc1afcdf142 // release 0.7.0
 	github.com/oarlock/oarlock/node/oteltrace v0.0.0-00010101000000-000000000000
 	go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp v0.70.0
 	go.opentelemetry.io/otel v1.45.0

@@ -5,7 +5,7 @@ go 1.26.0
 
 require (
 	github.com/google/go-cmp v0.7.0
-	github.com/oarlock/oarlock v0.0.0-00010101000000-000000000000
+	github.com/oarlock/oarlock v0.0.0-20270101152132-9bc1afcdf142 // release 0.7.0
 	github.com/prometheus/client_golang v1.24.1
 	go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp v0.70.0
 	go.opentelemetry.io/otel v1.45.0

@@ -70,7 +70,7 @@ func TestGolden_JSONFields(t *testing.T) {
 		admin.LockSummary{}, admin.Move{}, admin.Page[string]{}, admin.Pools{}, admin.Schedules{}, admin.Service{},
 		admin.Shard{}, admin.Status{}, admin.Written{}, node.BackupInfo{}, node.RestoreReport{},
 		admin.Entity{}, admin.EntityKind{}, admin.EntityMessage{}, admin.ScheduleRun{}, admin.UnhealthyInstances{},
-		admin.EntityBacklog{}, admin.Task{}, admin.TaskSet{}, node.RecoveryPlan{},
+		admin.EntityBacklog{}, admin.Task{}, admin.TaskSet{}, node.RecoveryPlan{}, admin.KeyHistory{},
 	} {
 		facts = append(facts, typeFacts(fmt.Sprintf("%T", object), reflect.TypeOf(object))...)
 	}

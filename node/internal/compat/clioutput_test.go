@@ -79,6 +79,7 @@ func (s *shell) operateCluster(t *testing.T) {
 		`tasks put placed-tasks acme "gold"`, "tasks pause placed-tasks acme", "tasks pause placed-tasks absent")
 	time.Sleep(5 * time.Second) // until the holder has seen the pause
 	s.run(t, "healthy", "tasks list placed-tasks", "tasks resume placed-tasks acme",
+		"why key", "why acme --pool tenants", "why placed-tasks/new --set placed-tasks", "why acme --set absent", "upgrade finish --yes",
 		"tasks restart placed-tasks acme --yes", "tasks delete placed-tasks acme --yes", "recover",
 		"set-replicas 3 --yes", "undrain node-3",
 		"put exported value", "backup $DIR/backup", "export $DIR/export", "import $DIR/export --pattern (.*) --yes",

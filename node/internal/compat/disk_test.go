@@ -40,6 +40,7 @@ func TestGolden_Cluster(t *testing.T) {
 				checkRecords(t, n, acked)
 				checkHistory(t, n, acked)
 				checkHeld(t, n, acked)
+				acked.Moves.checkKept(t, n)
 				if acked.Packages != nil {
 					acked.Packages.checkHeld(t, n)
 				}

@@ -46,6 +46,7 @@ type acknowledged struct {
 	Messages waitingMessages // nil before release 0.4.0
 	Tasks    taskStarts      // nil before release 0.5.0
 	Paused   pausedTasks     // nil before release 0.6.0
+	Moves    shardMoves      // nil before release 0.7.0
 	Killed   time.Time       // zero for release 0.1.0
 }
 
@@ -87,6 +88,7 @@ func TestWriteGoldenCluster(t *testing.T) {
 		c.Start(i, binary, config)
 		c.AwaitReady()
 	}
+	acked.Moves = awaitMoves(t, c)
 	acked.LockToken = c.Must(1, protocol.Request{Op: "lock", Key: heldLock, Value: "note"}).Number
 	c.Must(0, protocol.Request{Op: "put", Key: expiringKey, TTL: goldenTTL})
 	acked.Packages = writePackages(t, c)

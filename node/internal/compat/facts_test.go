@@ -17,6 +17,10 @@ const (
 	firstWithTasks    = "0.5.0" // and with package app
 	firstWithPerKey   = "0.6.0" // and with pauses
 	firstWithRecovery = "0.6.0"
+	firstWithAppOpen  = "0.7.0"
+	firstWithSync     = "0.7.0"
+	firstWithMoves    = "0.7.0" // the history of moves
+	firstWithClock    = "0.7.0" // TokensFromClock
 
 	// An upgrade from this release or a later release can be rolled back without MaxFormat.
 	firstWithDefaultRollback = "0.6.0"
@@ -24,6 +28,14 @@ const (
 
 func isSince(t *testing.T, version, first string) bool {
 	return slices.Contains(rig.ReleasesSince(t, first), version)
+}
+
+// forReleasesSince runs a subtest for the release first and for each later release. A test that named
+// one release would drop out of .ci/run with the next release; see rig.Checkout.
+func forReleasesSince(t *testing.T, first string, test func(t *testing.T, version string)) {
+	for _, version := range rig.ReleasesSince(t, first) {
+		t.Run(version, func(t *testing.T) { test(t, version) })
+	}
 }
 
 func must(t *testing.T, err error) {
@@ -67,6 +79,8 @@ func goldenFiles(t *testing.T, name string) (files []string) {
 		first = "0.4.0"
 	case "app.txt":
 		first = firstWithTasks
+	case "embedded.txt":
+		first = firstWithAppOpen
 	case "recovered.zip":
 		first = firstWithRecovery
 	}

@@ -13,10 +13,15 @@ import (
 	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
 )
 
-// A node of release 0.6.0 blocks a bootstrap with TokensFromClock, but can run the cluster afterwards.
+// A released node without TokensFromClock blocks a bootstrap with that setting, but can run the cluster
+// afterwards. A release that has the setting takes part in the bootstrap.
 func TestMixed_TokensFromClock(t *testing.T) {
 	rig.Require(t)
-	tree, old := rig.BuildTree(t), rig.BuildRelease(t, "0.6.0")
+	forReleasesSince(t, firstWithDefaultRollback, bootstrapFromClock)
+}
+
+func bootstrapFromClock(t *testing.T, version string) {
+	tree, old := rig.BuildTree(t), rig.BuildRelease(t, version)
 	with, without := rig.Config{"Shards": 2, "TokensFromClock": true}, rig.Config{"Shards": 2}
 	c := rig.Stopped(t, 3)
 	c.Start(0, tree, with)
@@ -27,7 +32,11 @@ func TestMixed_TokensFromClock(t *testing.T) {
 		return strings.Contains(string(log), "does not have TokensFromClock")
 	})
 	c.Kill(2)
-	c.Start(2, tree, with)
+	if isSince(t, version, firstWithClock) {
+		c.Start(2, old, with)
+	} else {
+		c.Start(2, tree, with)
+	}
 	c.AwaitReady()
 
 	load := c.StartLoad()

@@ -47,12 +47,16 @@ func useNewFeatures(t *testing.T, c *rig.Cluster) (checkRolledBack func()) {
 	}
 }
 
-// A cluster with tokens from the clock rolls from 0.6.0 to a binary with a newer format and back, under
-// load. A start of 0.6.0 that no other node has seen begins the wait again.
+// A cluster with tokens from the clock rolls from a release to a binary with a newer format and back,
+// under load. A start of the release that no other node has seen begins the wait again.
 func TestMixed_RollbackDuringTheWait(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	next, old := rig.BuildTree(t, "nextformat"), rig.BuildRelease(t, "0.6.0")
+	forReleasesSince(t, firstWithDefaultRollback, rollBackDuringTheWait)
+}
+
+func rollBackDuringTheWait(t *testing.T, version string) {
+	next, old := rig.BuildTree(t, "nextformat"), rig.BuildRelease(t, version)
 	c := rig.New(t, 3, next, rig.Config{"TokensFromClock": true, "MaxFormat": 6}) // 0.6.0 cannot create this cluster.
 	startAll := func(binary string) {
 		for i := range c.Len() {
@@ -79,7 +83,7 @@ func TestMixed_RollbackDuringTheWait(t *testing.T) {
 	startAll(next)
 	s := await(t, c, 0, "admin", "GET status", func(s admin.Status) bool { return s.Upgrade != nil && len(s.Upgrade.Obstacles) == 0 })
 	if least := 72*time.Hour - time.Since(restarted); s.Upgrade.Remaining.Duration() < least {
-		t.Fatalf("after a start of 0.6.0: got %+v, want at least %v", s.Upgrade, least)
+		t.Fatalf("after a start of the release: got %+v, want at least %v", s.Upgrade, least)
 	}
 
 	killAll()
@@ -87,7 +91,7 @@ func TestMixed_RollbackDuringTheWait(t *testing.T) {
 	load := c.StartLoad()
 	load.Restart(0, c.Stop, next, nil)
 	if r := c.Do(0, protocol.Request{Op: "admin", Key: "POST finish-upgrade"}); !strings.Contains(r.Err, "runs an older binary") {
-		t.Fatalf("finish beside 0.6.0: got %+v, want a refusal", r)
+		t.Fatalf("finish beside the release: got %+v, want a refusal", r)
 	}
 	load.Restart(1, c.Stop, next, nil)
 	load.Restart(2, c.Stop, next, nil)

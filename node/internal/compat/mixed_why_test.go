@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/cluster/moves"
 	"github.com/oarlock/oarlock/node/internal/compat/rig"
@@ -17,12 +18,16 @@ import (
 	"github.com/oarlock/oarlock/node/internal/compat/worker/tenants"
 )
 
-// A system shard on release 0.6.0 keeps a full history within its bound, and still plans. Moves away from
+// A system shard on a release keeps a full history within its bound, and still plans. Moves away from
 // that release have their causes.
 func TestMixed_HistoryOfMoves(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	ctx, old, c := t.Context(), rig.BuildRelease(t, "0.6.0"), rig.Stopped(t, 2)
+	forReleasesSince(t, firstWithDefaultRollback, recordMovesBeside)
+}
+
+func recordMovesBeside(t *testing.T, version string) {
+	ctx, old, c := t.Context(), rig.BuildRelease(t, version), rig.Stopped(t, 2)
 	c.Start(0, old, rig.Config{"Bootstrap": 1, "Shards": 1})
 	c.Start(1, old, rig.Config{"NoReplicas": true, "Bootstrap": 0, "Shards": 0})
 	c.AwaitReady()
@@ -63,6 +68,13 @@ func TestMixed_HistoryOfMoves(t *testing.T) {
 	c.Await("a key moves for balance", func() bool { return isStored(moves.Balance, keys...) })
 	c.Stop(1)
 	c.Await("a key moves for a shutdown", func() bool { return isStored(moves.Shutdown, keys...) })
+	if isSince(t, version, firstWithMoves) { // The release reads what the working tree has recorded.
+		for _, key := range keys {
+			await(t, c, 0, "admin", "GET why?set="+key.Name+"&key="+key.Key, func(h admin.KeyHistory) bool {
+				return len(h.Changes) > 0 && h.Changes[0].To == n.Name()
+			})
+		}
+	}
 
 	_, err = n.Plan(ctx)
 	must(t, err)

@@ -31,6 +31,7 @@ func TestGolden_Protobuf(t *testing.T) {
 		"method Take": wire.MethodTake, "method Buckets": wire.MethodBuckets, "method Ping": wire.MethodPing,
 		"method Silence": wire.MethodSilence, "method Succeed": wire.MethodSucceed,
 		"method NodeBatch": wire.MethodNodeBatch, "method Collect": wire.MethodCollect, "method ForwardDeadline": wire.MethodForwardDeadline,
+		"method Clock": wire.MethodClock, "method ClockPlan": wire.MethodClockPlan,
 		"code Foreign": wire.CodeForeign, "code Version": wire.CodeVersion, "code Invalid": wire.CodeInvalid,
 		"code Closing": wire.CodeClosing, "code Twin": wire.CodeTwin, "code Replaced": wire.CodeReplaced,
 		"code Expelled": wire.CodeExpelled,

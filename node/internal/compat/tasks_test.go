@@ -105,9 +105,7 @@ func TestMixed_Tasks(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
 	tree := rig.BuildTree(t)
-	for _, version := range rig.ReleasesSince(t, firstWithTasks) {
-		t.Run(version, func(t *testing.T) { rollTasks(t, version, tree) })
-	}
+	forReleasesSince(t, firstWithTasks, func(t *testing.T, version string) { rollTasks(t, version, tree) })
 }
 
 func rollTasks(t *testing.T, version, tree string) {

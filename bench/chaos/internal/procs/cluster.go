@@ -25,6 +25,8 @@ type Config struct {
 	Binary, Release string
 	// ReleaseFormat is the newest cluster format that the release supports.
 	ReleaseFormat uint32
+	// FailingWorkStays means that the release leaves failing work on its node.
+	FailingWorkStays bool
 	// Steady adds the workload that is measured during a lasting fault of the given Severity.
 	Steady          bool
 	Severity        schedule.Severity
@@ -87,7 +89,7 @@ func (c *Cluster) Faults() []schedule.Fault {
 // LastingFaults returns all lasting faults that the cluster supports.
 func (c *Cluster) LastingFaults() []schedule.LastingFault {
 	faults := append(c.Severity.ProcessFaults(c, c.slowDisk), c.Severity.AllSlowDisks(c.slowDisk), c.Severity.AllBusy(c.busy))
-	if c.Release == "" { // Up to 0.6.0, failing work stays on its node.
+	if !c.FailingWorkStays {
 		faults = append(faults, schedule.FailingWork(c.failWork))
 	}
 	if hardware, ok := c.Machines.(schedule.Hardware); ok {
