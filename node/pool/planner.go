@@ -130,7 +130,7 @@ func (w *worker) planInput(v *view) assign.Input {
 }
 
 func (v *view) planInput(tiers map[string]int) assign.Input {
-	in := assign.Input{Table: v.table.Resized(v.Partitions)}
+	in := assign.Input{Table: v.table.Resized(v.Partitions), Arrivals: v.arrivals}
 	for id, r := range v.workers {
 		w := r.forPlanner(id)
 		w.Tier = tiers[id]

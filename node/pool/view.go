@@ -24,8 +24,9 @@ type view struct {
 	// listedDefinition is the definition's record in the listing with which the view began.
 	listedDefinition node.Record
 
-	table assign.Table // empty until there is a plan; shorter than Partitions early in a doubling
-	steps []uint64     // numbers of the stored steps, in order
+	table    assign.Table // empty until there is a plan; shorter than Partitions early in a doubling
+	steps    []uint64     // numbers of the stored steps, in order
+	arrivals assign.Arrivals
 	// room is the size of the last full step minus the sizes of the later steps.
 	room int
 	// unreadable says why the table is out of date. The next full step repairs it.
@@ -252,6 +253,7 @@ func (v *view) applyStep(number uint64, value []byte) error {
 	if err != nil {
 		return err
 	}
+	v.arrivals = v.arrivals.After(v.table, step, number)
 	v.table, v.room = table, v.room-len(value)
 	if step.Full {
 		v.room = len(value)

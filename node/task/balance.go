@@ -14,7 +14,10 @@ import (
 
 // A balance decides on which worker each key of a set with PerKey should end up. The best workers stay
 // within one key of each other, and as few keys move as possible. Hashes of the set and the key break
-// ties, so that small sets do not gather on the same workers. A tie never moves a key.
+// ties, so that small sets do not gather on the same workers. A tie alone moves no key.
+//
+// A worker gives up the key that arrived last. In a rollout, each new worker thus gets the keys of the
+// worker that has just left, and no key moves more than twice.
 //
 // A balance is for fixed workers. It follows the changes of single keys without visiting the other keys,
 // which package assign cannot do.
@@ -41,7 +44,7 @@ type plannedKey struct {
 	target   *share // nil if the key has no worker
 }
 
-// A share is the keys that should end up on one worker. Both lists are sorted by hash.
+// A share is the keys that should end up on one worker. Both lists are sorted by arrival.
 type share struct {
 	worker   string
 	held     []*plannedKey // the worker is their holder
@@ -133,22 +136,36 @@ func (b *balance) revise() (changes []reassignment) {
 
 // evenOut moves keys from the largest shares to the smallest.
 func (b *balance) evenOut() {
+	var last *plannedKey
 	for from := b.largest(); from != nil; from = b.largest() {
 		k := from.spare()
 		to := b.smallest(k)
 		if from.size()-to.size() <= 1 {
+			b.keepTogether(last, k)
 			return
 		}
 		k.moveTo(to)
 		b.touched = append(b.touched, k)
+		last = k
 	}
 }
 
-// callOffNeedless leaves a moving key with its holder if the shares are as even without the move.
+// keepTogether lets k follow the last key to a new worker, if one departure has displaced both and the
+// shares stay even. A worker that had one key more than its peers thus gets all of its keys back.
+func (b *balance) keepTogether(last, k *plannedKey) {
+	together := last != nil && k.displaced() && k.stored.displacedFrom == last.stored.displacedFrom
+	if together && len(last.target.held) == 0 && last.target.size() < k.target.size() {
+		k.moveTo(last.target)
+		b.touched = append(b.touched, k)
+	}
+}
+
+// callOffNeedless leaves a moving key with its holder if the shares are as even without the move. It
+// skips displaced keys, or it would undo keepTogether.
 func (b *balance) callOffNeedless() {
 	for _, to := range b.shares {
 		for _, k := range slices.Clone(to.incoming) {
-			if holder := b.shares[k.stored.Holder]; holder != nil && holder.size() < to.size() {
+			if holder := b.shares[k.stored.Holder]; holder != nil && holder.size() < to.size() && !k.displaced() {
 				k.moveTo(holder)
 				b.touched = append(b.touched, k)
 			}
@@ -172,7 +189,7 @@ func (b *balance) largest() (best *share) {
 		if s.size() == 0 {
 			continue
 		}
-		if best == nil || cmp.Or(s.size()-best.size(), len(s.incoming)-len(best.incoming), byHash(s.spare(), best.spare())) > 0 {
+		if best == nil || cmp.Or(s.size()-best.size(), len(s.incoming)-len(best.incoming), byArrival(s.spare(), best.spare())) > 0 {
 			best = s
 		}
 	}
@@ -189,6 +206,8 @@ func (b *balance) assignmentOf(k *plannedKey) taskstore.Assignment {
 	}
 	return taskstore.Assignment{Holder: k.target.worker}
 }
+
+func (k *plannedKey) displaced() bool { return k.stored.displacedFrom != "" }
 
 // moveTo changes the key's target, which may be nil.
 func (k *plannedKey) moveTo(target *share) {
@@ -211,7 +230,7 @@ func (s *share) position(k *plannedKey) (keys *[]*plannedKey, index int) {
 	if k.stored.Holder == s.worker {
 		keys = &s.held
 	}
-	index, _ = slices.BinarySearchFunc(*keys, k, byHash)
+	index, _ = slices.BinarySearchFunc(*keys, k, byArrival)
 	return keys, index
 }
 
@@ -229,6 +248,11 @@ func (s *share) rank(k *plannedKey) uint64 {
 	d.ResetWithSeed(k.hash)
 	_, _ = d.WriteString(s.worker) // A digest never fails.
 	return d.Sum64()
+}
+
+// byArrival orders keys by the last write of their assignments, which is usually the holder's claim.
+func byArrival(a, b *plannedKey) int {
+	return cmp.Or(cmp.Compare(a.stored.revision, b.stored.revision), byHash(a, b))
 }
 
 func byHash(a, b *plannedKey) int {

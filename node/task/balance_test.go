@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
 
@@ -17,6 +18,7 @@ type planSimulation struct {
 	balance  *balance
 	runnable map[string]bool
 	stored   map[string]storedAssignment
+	revision node.Revision
 }
 
 func newPlanSimulation(set string, workers, keys int) *planSimulation {
@@ -45,7 +47,7 @@ func (p *planSimulation) settle(keys ...string) (all []reassignment) {
 		}
 		keys = nil
 		for _, c := range p.balance.revise() {
-			p.stored[c.key] = storedAssignment{c.next, c.revision + 1}
+			p.store(c.key, c.next)
 			if c.next.Holder == "" {
 				delete(p.stored, c.key)
 			}
@@ -54,6 +56,11 @@ func (p *planSimulation) settle(keys ...string) (all []reassignment) {
 		}
 	}
 	return all
+}
+
+func (p *planSimulation) store(key string, a taskstore.Assignment) {
+	p.revision++
+	p.stored[key] = p.stored[key].followedBy(a, p.revision, p.balance.workers)
 }
 
 func (p *planSimulation) toggle(key string) []reassignment {
@@ -88,7 +95,7 @@ func TestBalance_RandomChanges(t *testing.T) {
 				workers = 1 + random.IntN(7)
 				p.setWorkers(workers)
 			case a.Next != "" && step%2 == 0:
-				p.stored[key] = storedAssignment{taskstore.Assignment{Holder: a.Next}, a.revision + 1}
+				p.store(key, taskstore.Assignment{Holder: a.Next})
 				p.settle(key)
 			default:
 				p.toggle(key)
@@ -139,6 +146,67 @@ func TestBalance_KeepsEvenPlan(t *testing.T) {
 		p.set = "tenants"
 		if changes := p.setWorkers(6); len(changes) > 0 {
 			t.Errorf("%d keys: got the changes %v, want none", keys, changes)
+		}
+	}
+}
+
+// toggleWorker adds or removes a worker, completes the resulting moves one by one, and counts them.
+func (p *planSimulation) toggleWorker(id string, moves map[string]int) {
+	workers, before := maps.Clone(p.balance.workers), maps.Clone(p.stored)
+	if _, registered := workers[id]; registered {
+		delete(workers, id)
+	} else {
+		workers[id] = registration{}
+	}
+	p.balance = newBalance(p.set, workers, nil)
+	for _, c := range p.settle(slices.Collect(maps.Keys(p.runnable))...) {
+		if next := p.stored[c.key].Next; next != "" {
+			p.store(c.key, taskstore.Assignment{Holder: next})
+			p.settle(c.key)
+		}
+	}
+	for key, a := range p.stored {
+		if a.Holder != before[key].Holder {
+			moves[key]++
+		}
+	}
+}
+
+// No key moves more than twice, and restarts in place restore the plan, whatever the remainder.
+func TestBalance_Rollout(t *testing.T) {
+	for size := 9; size < 90; size++ {
+		for _, surge := range []bool{false, true} {
+			p, moves := newPlanSimulation("tenants", 9, size), map[string]int{}
+			p.toggleWorker("worker-8", map[string]int{}) // A scale-in leaves displaced keys behind.
+			before := maps.Clone(p.stored)
+			for i := range 8 {
+				old := fmt.Sprint("worker-", i)
+				if surge {
+					p.toggleWorker("new "+old, moves)
+				} else {
+					p.toggleWorker(old, moves)
+				}
+				p.toggleWorker(old, moves)
+			}
+			for key, a := range p.stored {
+				if moves[key] > 2 || !surge && a.Holder != before[key].Holder {
+					t.Fatalf("%d keys, surge %v: got %s from %s to %s in %d moves, want at most 2 and a return after restarts",
+						size, surge, key, before[key].Holder, a.Holder, moves[key])
+				}
+			}
+		}
+	}
+}
+
+// The keys that a scale-in has displaced cause no further moves when other keys are deleted.
+func TestBalance_DeletionsAfterScaleIn(t *testing.T) {
+	for size := 12; size < 40; size++ {
+		p := newPlanSimulation("tenants", 4, size)
+		p.toggleWorker("worker-3", map[string]int{})
+		for _, key := range slices.Sorted(maps.Keys(p.runnable))[:size/3] {
+			if changes := p.toggle(key); len(changes) > 2 {
+				t.Fatalf("%d keys: got the changes %v, want the deletion of %s and at most one move", size, changes, key)
+			}
 		}
 	}
 }

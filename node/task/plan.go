@@ -33,6 +33,20 @@ func (r registration) stays() bool { return !r.Leaving }
 type storedAssignment struct {
 	taskstore.Assignment
 	revision node.Revision
+	// displacedFrom is the worker whose departure has brought the key to its holder, if this node saw that.
+	displacedFrom string
+}
+
+// followedBy returns the state of the record after a write, given the workers at that time.
+func (s storedAssignment) followedBy(a taskstore.Assignment, revision node.Revision, workers map[string]registration) storedAssignment {
+	next := storedAssignment{Assignment: a, revision: revision}
+	switch former, registered := workers[s.Holder]; {
+	case a.Holder == s.Holder:
+		next.displacedFrom = s.displacedFrom
+	case !registered || former.Leaving:
+		next.displacedFrom = s.Holder
+	}
+	return next
 }
 
 // A plan is a node's copy of the registrations and assignments of a set with PerKey. It only tells
@@ -108,6 +122,7 @@ func (p *plan) apply(e node.Event) (key string) {
 	}
 	a := taskstore.ParseAssignment(e.Record.Value)
 	p.recordLocked(key, e, a)
+	stored := p.assignments[key].followedBy(a, e.Record.Mod, p.workers)
 	if former, ok := p.assignments[key]; ok {
 		delete(p.assignments, key)
 		p.held[former.Holder]--
@@ -116,7 +131,7 @@ func (p *plan) apply(e node.Event) (key string) {
 		}
 	}
 	if e.Type == node.EventPut {
-		p.assignments[key] = storedAssignment{a, e.Record.Mod}
+		p.assignments[key] = stored
 		p.held[a.Holder]++
 	}
 	return key

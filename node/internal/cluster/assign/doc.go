@@ -7,7 +7,8 @@
 //
 //  1. Free the partitions of workers that are gone, are leaving or exceed their cap.
 //  2. Give the free partitions to workers that are below their quota.
-//  3. Even out the counts, unless that would raise a worker's load above its share.
+//  3. Even out the counts, unless that would raise a worker's load above its share. The partitions that
+//     the latest departures have displaced move first, and may take a new worker halfway into the dead band.
 //  4. Relieve the workers whose load exceeds their share by more than the dead band.
 //
 // Only the lowest tier of workers is balanced. Each later tier keeps or gets the partitions that

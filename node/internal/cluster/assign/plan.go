@@ -37,6 +37,8 @@ type Input struct {
 	ShardOf func(partition int) int
 	Table   Table
 	Workers []Worker
+	// Arrivals, if set, makes workers give up their displaced partitions first.
+	Arrivals Arrivals
 	// Loads has the load of each partition. Nil means that only the counts matter.
 	Loads []float64
 	// DeadBand is the fraction by which a worker's load may exceed its share before it is relieved.
@@ -56,6 +58,8 @@ type bin struct {
 	load       float64
 	quota      int     // its share of the partitions
 	share      float64 // its share of the load
+	displaced  int     // how many of its partitions came with the last departure
+	replaces   bool    // it has no partitions yet, and may take those of the last departure
 }
 
 // pressure is the bin's load relative to its weight, if extra were added.
@@ -87,12 +91,15 @@ func Plan(in Input) []Move {
 	for balance := !in.OnlyRepair; len(rest) > 0; balance = false {
 		p.bins, rest = firstTier(rest)
 		orphans = p.evict(rest, orphans)
+		displaced := p.displacements()
+		p.markLastDeparture(displaced)
 		p.setShares(orphans)
 		orphans = p.place(orphans)
 		if balance {
 			for _, b := range p.bins {
 				slices.SortFunc(b.partitions, p.lighter)
 			}
+			p.passOn(displaced)
 			p.evenCounts()
 			p.relieve()
 		}

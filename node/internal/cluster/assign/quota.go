@@ -8,22 +8,45 @@ import (
 // A claim is the fraction of a partition by which a worker's or a zone's exact share exceeds its
 // quota.
 type claim struct {
-	fraction int  // in units of one partition divided by the total weight
-	occupied bool // rounding up would spare a move
+	fraction int // in units of one partition divided by the total weight
+	benefit  benefit
 	bin      *bin // the worker that gets the partition if the claim is rounded up
+}
+
+// A benefit is what rounding a worker's quota up would achieve. Greater is better.
+type benefit int
+
+const (
+	noBenefit       benefit = iota
+	keepsDisplaced          // a displaced partition need not move
+	undoesDeparture         // a new worker can take all partitions of the worker that it replaces
+	keepsSettled            // another partition need not move
+)
+
+// benefitOfRounding needs the quota that is rounded down.
+func (b *bin) benefitOfRounding() benefit {
+	switch {
+	case len(b.partitions)-b.displaced > b.quota:
+		return keepsSettled
+	case len(b.partitions) > b.quota:
+		return keepsDisplaced
+	case b.replaces && b.quota > 0: // With a quota of zero, the table is balanced without any move.
+		return undoesDeparture
+	}
+	return noBenefit
 }
 
 // cost is lower for a stronger claim. Sparing a move is worth half a partition, so that a balanced
 // table stays as it is.
 func (c claim) cost() float64 {
-	if c.occupied {
+	if c.benefit != noBenefit {
 		return c.bin.Surplus - 0.5
 	}
 	return c.bin.Surplus
 }
 
 func strongerFirst(a, b claim) int {
-	return cmp.Or(cmp.Compare(a.cost(), b.cost()), compareBool(b.occupied, a.occupied), cmp.Compare(b.fraction, a.fraction))
+	return cmp.Or(cmp.Compare(a.cost(), b.cost()), cmp.Compare(b.benefit, a.benefit), cmp.Compare(b.fraction, a.fraction))
 }
 
 // setQuotas divides count partitions among the bins by weight, within their caps. It rounds the
@@ -41,7 +64,7 @@ func setQuotas(bins []*bin, count int) {
 			if byZone[b.Zone] == nil {
 				zones = append(zones, b.Zone)
 			}
-			byZone[b.Zone] = append(byZone[b.Zone], claim{fraction, len(b.partitions) > b.quota, b})
+			byZone[b.Zone] = append(byZone[b.Zone], claim{fraction, b.benefitOfRounding(), b})
 		}
 	}
 	var zoneClaims []claim
@@ -57,7 +80,7 @@ func setQuotas(bins []*bin, count int) {
 		}
 		left -= whole
 		if sum%weight > 0 {
-			zoneClaims = append(zoneClaims, claim{sum % weight, claims[whole].occupied, claims[whole].bin})
+			zoneClaims = append(zoneClaims, claim{sum % weight, claims[whole].benefit, claims[whole].bin})
 		}
 	}
 	slices.SortStableFunc(zoneClaims, strongerFirst)
