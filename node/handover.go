@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
 	"github.com/oarlock/oarlock/node/internal/cluster/departure"
 	"github.com/oarlock/oarlock/node/internal/shard"
@@ -28,6 +29,9 @@ import (
 //
 // The tasks of package node/task get one and a half times DrainTimeout, for their requests and then for
 // their functions, or all but 10 s of the time left in ctx if that is longer.
+//
+// With [Config.Ephemeral], the shards keep working here for up to 3 s, until their next owners are known.
+// That wait takes at most half of the time by which ctx outlasts one and a half times DrainTimeout.
 //
 // If a shard's replicas must move first, HandOver waits for that move for up to DrainTimeout, but at
 // most four fifths of the time left in ctx.
@@ -78,6 +82,7 @@ func (n *Node) losesReplicas() bool { return n.cfg.Ephemeral && n.joining.Load()
 
 // handOverShards is like yieldShards, but also waits for the shards whose replicas must move first.
 func (n *Node) handOverShards(ctx context.Context) error {
+	n.awaitSuccessors(ctx)
 	err := n.yieldShards(ctx)
 	if cl := n.cluster.Load(); cl != nil {
 		wait := n.cfg.DrainTimeout
@@ -99,6 +104,30 @@ func (n *Node) yieldShards(ctx context.Context) error {
 		return nil
 	}
 	return cl.shards.Yield(ctx, cl.balancer.Successor)
+}
+
+// maxSuccessorWait covers a round of the planner and the promotion of a small replica.
+const maxSuccessorWait = 3 * time.Second
+
+// awaitSuccessors waits briefly for the layouts without this node, so that each shard moves straight to
+// its next preferred owner. The wait takes at most half of the time that the tasks do not need to stop.
+func (n *Node) awaitSuccessors(ctx context.Context) {
+	cl := n.cluster.Load()
+	if cl == nil || !n.losesReplicas() {
+		return
+	}
+	wait := maxSuccessorWait
+	if end, ok := ctx.Deadline(); ok {
+		wait = min(wait, (time.Until(end)-base.TaskStopTime(n.cfg.DrainTimeout))/2)
+	}
+	if wait <= 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	resume := cl.balancer.Pause()
+	defer resume()
+	n.departure.AwaitMoves(ctx, cl.balancer.ReadyToYield)
 }
 
 // untilHandOver runs work with a context that HandOver cancels, and makes HandOver wait for work. It

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
@@ -27,10 +28,12 @@ type Balancer struct {
 	shards  *shard.Set
 	workers *worker.Registry
 	fitness *fitness.Monitor
+	paused  atomic.Bool
 
 	// Only the goroutine in Run uses the fields below.
 	aliveSince       map[string]time.Duration        // since when each node has been continuously alive
 	freeSlotSince    map[string]time.Duration        // since when each node has continuously had a free slot
+	learnerSince     map[uint64]time.Duration        // by shard, since when its preferred replica has been a learner
 	pendingTransfers map[string]pendingTransfer      // recent handovers by target, which gossip may not show yet
 	backoffs         map[handoverKey]handoverBackoff // backoff of failed handovers
 	inProgress       map[uint64]string               // target node of each handover in progress, by shard
@@ -44,6 +47,7 @@ func New(rt *base.Runtime, peers *peer.Client, shards *shard.Set, workers *worke
 		rt: rt, peers: peers, shards: shards, workers: workers, fitness: fitness,
 		aliveSince:       map[string]time.Duration{},
 		freeSlotSince:    map[string]time.Duration{},
+		learnerSince:     map[uint64]time.Duration{},
 		pendingTransfers: map[string]pendingTransfer{},
 		backoffs:         map[handoverKey]handoverBackoff{},
 		inProgress:       map[uint64]string{},
@@ -232,6 +236,7 @@ func (b *Balancer) observe() {
 	}
 	peer.TrackSince(b.aliveSince, alive, now)
 	peer.TrackSince(b.freeSlotSince, room, now)
+	b.observeLearners(now)
 }
 
 // recordTransfer records that a shard was handed over to the node.
@@ -267,7 +272,7 @@ func (b *Balancer) targetReplica(local *shard.Local) uint64 {
 	if o == nil || now-o.Since() < shard.StableFor || !b.mayMove(local) {
 		return 0
 	}
-	if best := b.nextOwner(local, b.candidates(local, now)); best != b.rt.ID.Node {
+	if best := b.nextOwner(local, b.candidates(local, now)); best != b.rt.ID.Node && !b.isDetour(local, best, now) {
 		return local.ReplicaOn(best)
 	}
 	return 0
@@ -276,7 +281,7 @@ func (b *Balancer) targetReplica(local *shard.Local) uint64 {
 // mayMove reports whether a handover may start. While an old callback is finishing, a move would
 // start a second callback alongside it.
 func (b *Balancer) mayMove(local *shard.Local) bool {
-	return b.inProgress[local.ID] == "" && !b.workers.Lingers(local)
+	return b.inProgress[local.ID] == "" && !b.workers.Lingers(local) && !b.paused.Load()
 }
 
 // candidates returns this node and the voters that have been alive for a while, in order of
