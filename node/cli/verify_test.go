@@ -7,8 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
@@ -17,13 +15,13 @@ import (
 func TestVerify(t *testing.T) {
 	execute(t, "", "version") // The runtime's goroutine for signals must start outside the bubble.
 	synctest.Test(t, func(t *testing.T) {
-		var disks [3]vfs.FS
-		c := nodetest.New(t, 3, &nodetest.Options{Env: func(i int, e *env.Env) { disks[i] = e.FS }})
+		var machines [3]*env.Env
+		c := nodetest.New(t, 3, &nodetest.Options{Env: func(i int, e *env.Env) { machines[i] = e }})
 		c.AwaitSettled()
 		want := operate(t, c.Node(0))
 		want("verify", "No damage found.\nScrubbed 3 nodes, and compared the replicas of 2 shards.", ExitOK)
 		want("status", "\nVerified: ", ExitOK)
-		if err := disks[2].Remove("/data/state/MANIFEST-000001"); err != nil {
+		if err := machines[2].FS.Remove("/data/state/MANIFEST-000001"); err != nil {
 			t.Fatal(err)
 		}
 		want("verify", "Damage found on 1 node.", ExitDegraded)
