@@ -32,8 +32,10 @@ func TestWallClock_IsUsedOnlyForDates(t *testing.T) {
 		"node recoveredShards", "node PlanRecovery", "node lastWrite", "node lostByCopy", // dates of recoveries and copies
 		"node expelled", "node NotifyExpelled", // notices slow down a day after a recovery, across restarts
 		"node newEntry", "node encodeSegment", "node decodeSegment", "node ShownFrom", // the history of moves shows dates
-		"node post", // discovery shows since when an instance is unhealthy
-		"node Err",  // discovery.List.Err rounds a duration, not a date
+		"node Run", "node finishReport", "node store", // the daily verification follows the date of the last one
+		"node check", // a log is read again if its modification time has changed
+		"node post",  // discovery shows since when an instance is unhealthy
+		"node Err",   // discovery.List.Err rounds a duration, not a date
 	}
 	// These packages take no part in leases or sessions. A restore derives its first token from the
 	// date, as docs/backup.md explains.
