@@ -170,7 +170,8 @@ func TestRetriedWork(t *testing.T) {
 			}
 			configure := func(_ int, c *node.Config) {
 				c.Logger = log.Logger(hclog.Warn)
-				if seeds := c.Join; row.run == nil {
+				if row.run == nil {
+					seeds := c.Join
 					c.Discover = func(ctx context.Context) ([]string, error) {
 						if broken.Load() != nil {
 							return nil, once(ctx)
