@@ -154,7 +154,7 @@ func TestCall_Overload(t *testing.T) {
 		r.start("a", edit(func(*Entity[account]) { time.Sleep(6 * time.Second) })) // The calls arrive gradually.
 		var rejected atomic.Int32
 		harness.Concurrently(maxQueued, func(int) {
-			if err := r.try(t.Context(), "a", read); err != nil {
+			if err := r.try(harness.Within(t, time.Minute), "a", read); err != nil {
 				expect(t, err, refused, node.ErrOverloaded)
 				expect(t, r.try(harness.Within(t, 100*time.Millisecond), "b", add(1)), succeeded)
 				rejected.Add(1)
