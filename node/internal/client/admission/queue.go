@@ -21,6 +21,8 @@ const (
 	// overdueCredit is the room that each overdue call adds while most calls succeed. Handlers that
 	// merely take long thus soon run in any number.
 	overdueCredit = 8
+	// stuckAfter is the time without a success after which the calls to an entity can become overdue.
+	stuckAfter = time.Second
 	// dispatchInterval is how often a lane looks for overdue calls, or for the end of its overload.
 	dispatchInterval = 10 * time.Millisecond
 	// floodWaiters is the number of waiting calls from which they may be what keeps the processors busy.
@@ -202,6 +204,9 @@ func (q *Queue) hasRoomLocked(l *lane, cost int, now time.Time) bool {
 }
 
 func (q *Queue) markOverdueLocked(l *lane, now time.Time) {
+	if q.policy.serial && now.Sub(l.movedAt) < stuckAfter { // The calls merely wait for each other.
+		return
+	}
 	for t := l.running.first(); t != nil && now.Sub(t.began) >= q.patience(l, now); t = l.running.first() {
 		t.moveTo(&l.overdue)
 	}

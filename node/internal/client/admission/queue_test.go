@@ -199,6 +199,26 @@ func TestQueue_SlowHandlers(t *testing.T) {
 	})
 }
 
+// An entity that answers slowly gets no more calls at once, because each of them would slow it further.
+func TestQueue_BusyEntity(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, serve := ForEntities(), serial(2*time.Millisecond, 0)
+		var running, excess atomic.Int64
+		s := &stream{count: 2000, every: time.Millisecond, timeout: 10 * time.Second, serve: func(ctx context.Context) bool {
+			defer running.Add(-1)
+			if running.Add(1) > int64(p.calmLimit) {
+				excess.Add(1)
+			}
+			return serve(ctx)
+		}}
+		offer(t, p, s)
+		s.wantSuccesses(t, s.count)
+		if got := excess.Load(); got > 0 {
+			t.Errorf("%d calls began while %d were running", got, p.calmLimit)
+		}
+	})
+}
+
 // Callers that retry at once do not spin, and are no longer refused some time after an overload.
 func TestQueue_Retries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -65,13 +65,19 @@ func (w *window) observe(p Policy, now time.Time, delay time.Duration, cost int)
 	if w.limit == p.minLimit || r.peak <= p.minLimit || r.mean() < w.light.get() {
 		w.light.add(r.mean())
 	}
-	calm := r.peak <= p.minLimit && !r.limited && !r.busy
-	if calm && r.calls > 1 || r.fastest < w.distance.get() {
+	calm := r.peak <= p.minLimit && !r.limited
+	if p.serial { // Even a few calls queue up, so a round only supplies a missing measurement.
+		calm = w.distance.get() == 0
+	}
+	showsDistance := calm && !r.busy && r.calls > 1
+	if showsDistance || r.fastest < w.distance.get() {
 		w.distance.add(r.fastest)
 	}
 	next := w.nextLimit(p)
-	if r.refused { // The refused calls lengthen all delays, so even a light round may mislead.
-		next = min(next, max(p.perProcessor*max(runtime.GOMAXPROCS(0), 2), w.burst()))
+	// Refused calls lengthen all delays, so even a light round may mislead. An entity gets slower with
+	// each call in progress.
+	if r.refused || p.serial {
+		next = min(next, max(p.perProcessor*max(runtime.GOMAXPROCS(0), 2), w.burst(p)))
 	}
 	w.limit = min(max(next, p.minLimit), p.maxLimit)
 	w.round = round{began: now}
@@ -86,14 +92,19 @@ func (w *window) observeFirst(p Policy, now time.Time, delay, small time.Duratio
 	if now.Sub(w.round.began)-delay > staleAfter {
 		w.light, w.distance = lowest{delay, delay}, lowest{small, small}
 	}
-	w.limit = min(max(w.limit, w.burst()), p.maxLimit)
+	w.limit = min(max(w.limit, w.burst(p)), p.maxLimit)
 }
 
-func (w *window) burst() int { return int(w.distance.get() / burstInterval) }
+func (w *window) burst(p Policy) int {
+	if p.serial { // One entity serves far fewer calls than a node.
+		return int(w.distance.get() / (4 * burstInterval))
+	}
+	return int(w.distance.get() / burstInterval)
+}
 
 func (w *window) nextLimit(p Policy) int {
 	if !w.round.limited {
-		return max(p.calmLimit, w.burst(), min(w.limit, 2*w.round.peak))
+		return max(p.calmLimit, w.burst(p), min(w.limit, 2*w.round.peak))
 	}
 	// Under load, a write waits for the entry in flight and then for its own. Reaching a distant owner
 	// takes a third round trip.
