@@ -15,14 +15,12 @@ import (
 
 	"github.com/oarlock/oarlock/bench/internal/harness"
 	"github.com/oarlock/oarlock/bench/internal/oarlock"
-	"github.com/oarlock/oarlock/bench/internal/overload"
 	"github.com/oarlock/oarlock/bench/internal/stress"
 )
 
 // TestMain is also what the processes of the tests run.
 func TestMain(m *testing.M) {
-	systems := slices.Concat(stress.Program().Systems, overload.Program(oarlock.System()).Systems)
-	if harness.Worker(append(systems, oarlock.System())...) {
+	if harness.Worker(append(stress.Program().Systems, oarlock.System())...) {
 		return
 	}
 	os.Exit(m.Run())

@@ -84,10 +84,11 @@ func (s *Shard) Get(ctx context.Context, key string) (_ Record, err error) {
 	q := &wire.Read{Key: []byte(key)}
 	res := readStaleView(ctx, s, g, func(m *fsm.Machine) *wire.ReadResult { return query.Record(m, q) })
 	if res == nil {
-		res, err = g.router.Read(ctx, q)
+		reply, _, err := g.router.Ask(ctx, "get", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Read{Read: q}})
 		if err != nil {
 			return Record{}, err
 		}
+		res = reply.GetRead()
 	}
 	if !res.GetFound() {
 		return Record{}, fmt.Errorf("get %q: %w", key, ErrNotFound)

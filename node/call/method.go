@@ -9,7 +9,6 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/codec"
-	"github.com/oarlock/oarlock/node/internal/client/admission"
 	"github.com/oarlock/oarlock/node/internal/client/call"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -142,9 +141,7 @@ func (m Method[Req, Resp]) Call(ctx context.Context, target Target, key string, 
 	if err == nil {
 		result, err = m.resultOf(reply)
 	}
-	if admission.IsRefusal(err) {
-		err = admission.Wrap(m.Name, key, err)
-	} else if err != nil {
+	if err != nil {
 		err = fmt.Errorf("call %q for key %q: %w", m.Name, key, err)
 	}
 	observed := err

@@ -151,10 +151,10 @@ func TestCall_Cycles(t *testing.T) {
 // A stuck entity refuses further calls, and other entities still answer.
 func TestCall_Overload(t *testing.T) {
 	setup{}.run(t, func(t *testing.T, r *rig) {
-		r.start("a", edit(func(*Entity[account]) { time.Sleep(6 * time.Second) })) // The calls arrive gradually.
+		r.start("a", edit(func(*Entity[account]) { time.Sleep(time.Second) }))
 		var rejected atomic.Int32
 		harness.Concurrently(maxQueued, func(int) {
-			if err := r.try(harness.Within(t, time.Minute), "a", read); err != nil {
+			if err := r.try(t.Context(), "a", read); err != nil {
 				expect(t, err, refused, node.ErrOverloaded)
 				expect(t, r.try(harness.Within(t, 100*time.Millisecond), "b", add(1)), succeeded)
 				rejected.Add(1)

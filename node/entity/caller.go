@@ -13,7 +13,6 @@ import (
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
-	"github.com/oarlock/oarlock/node/internal/client/admission"
 	delivery "github.com/oarlock/oarlock/node/internal/client/call"
 )
 
@@ -39,23 +38,11 @@ func (k *kind) call(ctx context.Context, key string, q *pb.Request) (result []by
 		ctx, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
-	var reply *pb.Reply
-	target := k.calls()
-	ofKey, err := target.Admit(ctx, k.eachKey, admission.Call{Lane: admission.LaneID{Name: key}, Cost: 1})
-	if err != nil {
-		return nil, err
-	}
-	defer func() { ofKey.Leave(reply != nil) }()
-	ofKind, err := target.Admit(ctx, k.allKeys, target.AdmissionOf(delivery.Request{Key: key, Body: q.Body}))
-	if err != nil {
-		return nil, err
-	}
-	defer func() { ofKind.Leave(reply != nil) }()
 	if q.IdempotencyKey == nil {
 		k.caller.begin(key, q)
 		defer k.caller.end(key, q)
 	}
-	reply, err = k.retry(ctx, key, q)
+	reply, err := k.retry(ctx, key, q)
 	switch {
 	case err != nil && q.Uncertain && !errors.Is(err, node.ErrUnknown):
 		return nil, fmt.Errorf("%w: %w", node.ErrUnknown, err)

@@ -32,7 +32,6 @@ func All(h history.Events) (results []Result) {
 	}{
 		{"linearizability", linearizability},
 		{"applied once", appliedOnce},
-		{"true refusals", refusals},
 		{"no overlap", overlap},
 		{"no early grant", earlyGrants},
 		{"rising tokens", tokens},

@@ -76,7 +76,7 @@ func (t *Target) Call(ctx context.Context, q Request) (*wire.CallReply, error) {
 		q.Idempotent = false // The local attempt keeps its outcome.
 	}
 	if last.err == nil {
-		last = t.firstAttempt(ctx, q)
+		last = t.attempt(ctx, t.route.Likely(q.Key), q, false)
 	}
 	return t.finish(ctx, q, last)
 }
@@ -102,9 +102,6 @@ func (s *Service) dismiss(q Request) {
 func (t *Target) finish(ctx context.Context, q Request, last result) (*wire.CallReply, error) {
 	if last.err == nil {
 		return last.reply, nil
-	}
-	if last.kind == rejected && !q.Retried { // In an overload, most calls end here.
-		return nil, last.err
 	}
 	outer, _ := ctx.Value(enclosingKey{}).(enclosing)
 	searching, cancel := t.searchContext(ctx, outer.draining)

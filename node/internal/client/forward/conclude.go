@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/client/admission"
 	"github.com/oarlock/oarlock/node/internal/client/forward/hop"
 	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
 	"github.com/oarlock/oarlock/node/internal/client/forward/legacy"
@@ -58,9 +57,6 @@ func (s *Service) observe(outcome hop.Outcome, began time.Time) {
 
 // logFailure says why the request has found no holder.
 func (s *search) logFailure(cause error) {
-	if admission.IsRefusal(cause) { // Health and a metric report these.
-		return
-	}
 	if errors.Is(cause, base.ErrOverloaded) {
 		s.rt.Log.Warn("refusing requests because too many wait to be forwarded", "err", cause)
 		return

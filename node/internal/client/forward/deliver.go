@@ -7,11 +7,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
-	"github.com/oarlock/oarlock/node/internal/client/admission"
 	"github.com/oarlock/oarlock/node/internal/client/forward/hop"
 	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
 	"github.com/oarlock/oarlock/node/internal/client/forward/legacy"
@@ -86,7 +83,7 @@ func (s *search) run() (_ hop.Result, local bool) {
 			node = route.Likely(route.Key)
 		}
 		s.traceAttempt(node)
-		result := s.tryAdmitted(node)
+		result := s.try(node)
 		if result.Outcome != hop.NotRun {
 			return result, false
 		}
@@ -115,22 +112,6 @@ func (s *search) tryHere() (ran bool) {
 	}
 	s.deadline = s.deadline.Add(time.Since(began))
 	return false
-}
-
-// tryAdmitted is try, but a first attempt waits until the node has room. Package retry paces the others.
-func (s *search) tryAdmitted(node string) (result hop.Result) {
-	if s.tries > 0 {
-		return s.try(node)
-	}
-	key := s.route.Key
-	ticket, err := s.queue.Enter(s.r.Context(), admission.Call{
-		Lane: admission.HandlerLane("", s.route.Group(key)), Cost: 1, KeyHash: xxhash.Sum64String(key), MaxWait: max(time.Until(s.deadline), 1),
-	})
-	if err != nil && (errors.Is(err, base.ErrOverloaded) || s.whyOver() != nil) {
-		return hop.Result{Err: err}
-	}
-	defer func() { ticket.Leave(result.Outcome == hop.Answered) }()
-	return s.try(node)
 }
 
 // try makes one attempt with another node.

@@ -17,7 +17,6 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/client/admission"
 	"github.com/oarlock/oarlock/node/internal/client/router"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 )
@@ -42,9 +41,8 @@ type Manager struct {
 	// be asked instead. The renewer's mutex guards it.
 	overdueAt map[string]time.Duration
 
-	users, library pendingCalls // apart, so that the users' calls cannot crowd out the library's
-	opens          base.Quota   // of the sessions that are being opened
-	waiters        admission.Waiters
+	writes, acquisitions, opens base.Quota          // of the calls in progress
+	writeBytes                  *semaphore.Weighted // of the writes whose values were copied
 
 	mu       sync.Mutex // guards the fields below
 	all      map[*Session]struct{}
@@ -63,12 +61,10 @@ type pendingOpen struct {
 // the callbacks.
 func NewManager(rt *base.Runtime, peers *peer.Client, r *router.Router, renewer *Renewer, callbacks *Callbacks) *Manager {
 	m := &Manager{
-		scope:     &scope{rt: rt, peers: peers, shard: r.Local.ID, router: r, renewer: renewer, callbacks: callbacks},
-		all:       map[*Session]struct{}{},
-		users:     pendingCalls{writeBytes: semaphore.NewWeighted(base.MaxPendingBytes)},
-		library:   pendingCalls{writeBytes: semaphore.NewWeighted(base.MaxPendingBytes)},
-		waiters:   admission.NewWaiters(&rt.Refusals),
-		overdueAt: map[string]time.Duration{},
+		scope:      &scope{rt: rt, peers: peers, shard: r.Local.ID, router: r, renewer: renewer, callbacks: callbacks},
+		all:        map[*Session]struct{}{},
+		writeBytes: semaphore.NewWeighted(base.MaxPendingBytes),
+		overdueAt:  map[string]time.Duration{},
 	}
 	m.listener.init(m)
 	return m
