@@ -116,7 +116,7 @@ func TestFailingWork_RotatedPassword(t *testing.T) {
 	}
 }
 
-// A password that is rotated while a node is unfit stops no more keys than the node gave.
+// A password that is rotated while a node is unfit stops at most one trial and the keys that the node gave.
 func TestFailingWork_RotationDuringTrials(t *testing.T) {
 	inPlacements(t, allPlacements(), ownPartitions, func(t *testing.T, r *workRig) {
 		r.warmUp()
@@ -124,9 +124,11 @@ func TestFailingWork_RotationDuringTrials(t *testing.T) {
 		r.inflict(brokenOn(1))
 		r.awaitUnfit(1)
 		r.setFault(brokenEverywhere)
-		time.Sleep(time.Duration(harness.Scale(4, 25)) * time.Minute)
-		if down := r.keys - len(r.workingOn(r.workers...)); down > share {
-			t.Errorf("%d keys are down, want at most the node's %d", down, share)
+		time.Sleep(time.Minute)
+		trial := r.keys - len(r.workingOn(r.workers...))
+		time.Sleep(time.Duration(harness.Scale(3, 25)) * time.Minute)
+		if down := r.keys - len(r.workingOn(r.workers...)); down > share+trial {
+			t.Errorf("%d keys are down, want at most the node's %d and the first trial's %d", down, share, trial)
 		}
 	})
 }

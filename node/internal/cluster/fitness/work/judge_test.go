@@ -218,6 +218,17 @@ func TestJudge_Trials(t *testing.T) {
 	s.want(t, assign.Restriction{})
 }
 
+// A trial takes the cheapest unit, but after an undo a unit that the node gave.
+func TestJudge_ChoiceOfTrial(t *testing.T) {
+	s, peer := unfitScript()
+	peer.Offers = []uint64{9, 2}
+	s.runWhile(resting, "", peer)
+	s.want(t, assign.Restriction{Closed: true, Unfit: true, Trial: assign.UnitsOf(9)})
+	s.run(minWait+10*time.Second, "F", witness(nil, []uint64{1}))
+	s.runWhile(resting, "", peer)
+	s.want(t, assign.Restriction{Closed: true, Unfit: true, Trial: assign.UnitsOf(2)})
+}
+
 // If a key has needed further time on the peer, the next trial gets the sum.
 func TestJudge_TrialOutlastsCooldown(t *testing.T) {
 	s, peer := unfitScript()

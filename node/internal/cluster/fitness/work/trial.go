@@ -52,10 +52,10 @@ func (j *judge) beginTrial(e evidence) {
 	}
 }
 
-// chooseTrial prefers a unit that the node gave. If new runs fail on every node, trials then stop only keys
-// that would be down without the move too.
+// chooseTrial returns the cheapest offer. After an undo, new runs may be failing on every node. The node then
+// prefers to risk a unit that it gave, which would be down without the move too.
 func (j *judge) chooseTrial(offers []uint64) uint64 {
-	if i := slices.IndexFunc(offers, j.given.has); i >= 0 {
+	if i := slices.IndexFunc(offers, j.given.has); i >= 0 && j.wait > 0 {
 		return offers[i]
 	}
 	return offers[0]
