@@ -64,7 +64,7 @@ func TestFailingWork_MoveHarmsAnotherSet(t *testing.T) {
 				return untilStopped(ctx, p)
 			})
 		}
-		r.within(45*time.Second, "the move stops keys", func() bool { return len(r.workingOn(1)) == 0 })
+		r.within(time.Minute, "the move stops keys", func() bool { return len(r.workingOn(1)) == 0 })
 		r.within(25*time.Second, "all keys work", r.allWork)
 	})
 }
@@ -148,11 +148,12 @@ func wantScheduledRunsOn(r *workRig, unfit int) {
 // A good rollout ends although keys cannot reconnect for a while after each stop.
 func TestFailingWork_Cooldown(t *testing.T) {
 	t.Parallel()
-	for _, seconds := range []time.Duration{20, 12, 16, 30, 50}[:harness.Scale(1, 5)] {
-		t.Run(fmt.Sprint(seconds*time.Second), func(t *testing.T) {
+	for _, seconds := range []int{20, 12, 16, 30, 50}[:harness.Scale(1, 5)] {
+		cooldown := time.Duration(seconds) * time.Second
+		t.Run(cooldown.String(), func(t *testing.T) {
 			withWorkers(t, perKeyClients, 3, nil, func(_ *testing.T, r *workRig) {
 				r.warmUp()
-				r.setLimits(workLimits{cooldown: seconds * time.Second})
+				r.setLimits(workLimits{cooldown: cooldown})
 				for _, i := range r.workers {
 					r.replace(i, 0, brokenOn())
 					r.within(5*time.Minute, "the node is ready", func() bool { return r.passes(i, "/readyz") })

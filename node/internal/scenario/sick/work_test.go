@@ -105,8 +105,8 @@ func TestFailingWork_RotatedPassword(t *testing.T) {
 				}
 				r.setFault(brokenEverywhere)
 				r.disconnect(badKeys(lost...))
-				r.wantCalm(35*time.Second, 2*len(lost))
-				r.wantCalm(35*time.Second, 0)
+				r.wantCalm(45*time.Second, 2*len(lost))
+				r.wantCalm(25*time.Second, 0)
 				r.wantCalm(time.Minute, 2*len(lost))
 				r.wantAllReady()
 				r.setFault(brokenOn())

@@ -87,9 +87,9 @@ type judge struct {
 	phase   phase
 	entered time.Time
 	unfit   bool
-	// wasUnfit is never reset. blameless means that the node has had only a few keys, which fail on other
-	// nodes too.
-	wasUnfit, blameless bool
+	// blamed means that the node has been unfit, or has had many failing keys. blameless means that it has had
+	// only a few keys, which fail on other nodes too. Neither is ever reset.
+	blamed, blameless bool
 
 	witnessed   time.Time // since when most keys fail beside a witness, or zero
 	move        move      // of the latest comparison
@@ -214,6 +214,7 @@ func (j *judge) watch(e evidence) {
 func (j *judge) beginComparison(e evidence) {
 	j.enter(comparing, e.now)
 	j.move = newMove(e)
+	j.blamed = j.blamed || e.keys.count(key.fails) > fewKeys
 }
 
 // compare decides by the fate of the moved keys.
@@ -223,7 +224,7 @@ func (j *judge) compare(e evidence) {
 	}
 	switch f := e.peers.fateOf(j.move.followed); {
 	case f.fails > f.works+f.pending:
-		j.blameless = j.blameless || j.move.few && !j.wasUnfit
+		j.blameless = j.blameless || !j.blamed
 		j.undoComparison(e.now, failsOnPeers)
 	case !j.unfit && j.harmsPeers(e):
 		j.undo(e.now, peersGotWorse)
@@ -247,7 +248,7 @@ func (j *judge) convict(e evidence) {
 	if delay := e.peers.startDelay(); delay > 0 {
 		j.trials.allow(j.move.failedFor + delay)
 	}
-	j.unfit, j.wasUnfit = true, true
+	j.unfit, j.blamed = true, true
 	j.beginRest(e.now)
 }
 

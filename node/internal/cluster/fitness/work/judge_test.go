@@ -263,16 +263,18 @@ func TestJudge_NoTrial(t *testing.T) {
 	}
 }
 
-// A bad key does not count against its node, unless that node has been unfit.
+// A bad key does not count against its node, unless many keys have failed there before.
 func TestJudge_BadKey(t *testing.T) {
-	for _, wasUnfit := range []bool{false, true} {
+	for _, blamed := range []bool{false, true} {
 		s := newScript()
-		s.wasUnfit = wasUnfit
+		if blamed {
+			s.run(minWait, "FFF", witness(nil, []uint64{1, 2, 3}))
+		}
 		s.run(minWait, "F", witness(nil, []uint64{1}))
 		s.want(t, assign.Restriction{})
 		s.run(time.Second, "N", witness(nil, nil))
-		if s.blameless == wasUnfit || !s.idle() {
-			t.Errorf("got %+v after the key's repair, want an idle judge with blameless %v", s.judge, !wasUnfit)
+		if s.blameless == blamed || !s.idle() {
+			t.Errorf("got %+v after the key's repair, want an idle judge with blameless %v", s.judge, !blamed)
 		}
 	}
 }

@@ -12,7 +12,6 @@ import (
 // A move is what a node gives up for one comparison.
 type move struct {
 	began     time.Time
-	few       bool          // at most fewKeys were failing
 	failedFor time.Duration // how long the followed keys had failed here
 	proof     time.Duration // how long a run must last, judging by those that failed here
 	followed  []uint64      // the keys whose fate decides
@@ -22,7 +21,7 @@ type move struct {
 
 // newMove gives up the failing units. If each of them also has lasting runs, it risks only one.
 func newMove(e evidence) move {
-	m := move{began: e.now, few: e.keys.count(key.fails) <= fewKeys}
+	m := move{began: e.now}
 	leaving := e.freeToMove()
 	if len(leaving) == 0 {
 		leaving = e.worstUnit()
