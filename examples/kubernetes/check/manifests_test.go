@@ -231,6 +231,9 @@ func TestManifests_Deployment(t *testing.T) {
 	spec := &want.Spec
 	spec.Containers[0].Args = slices.Insert(spec.Containers[0].Args, 3, "--ephemeral")
 	spec.Containers[0].Env = append(spec.Containers[0].Env, corev1.EnvVar{Name: "OARLOCK_TOKENS_FROM_CLOCK", Value: "true"})
+	release := slices.IndexFunc(spec.Containers[0].Env, func(e corev1.EnvVar) bool { return e.Name == "OARLOCK_RELEASE" })
+	hash := spec.Containers[0].Env[release].ValueFrom.FieldRef
+	hash.FieldPath = strings.Replace(hash.FieldPath, appsv1.StatefulSetRevisionLabel, appsv1.DefaultDeploymentUniqueLabelKey, 1)
 	empty := corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}
 	spec.Volumes = slices.Insert(spec.Volumes, 0, corev1.Volume{Name: "data", VolumeSource: empty})
 	for i := range spec.TopologySpreadConstraints {
