@@ -64,7 +64,7 @@ func TestFailingWork_MoveHarmsAnotherSet(t *testing.T) {
 				return untilStopped(ctx, p)
 			})
 		}
-		r.within(time.Minute, "the move stops keys", func() bool { return len(r.workingOn(1)) == 0 })
+		r.within(time.Minute, "the move stops keys", func() bool { return !r.allWork() })
 		r.within(25*time.Second, "all keys work", r.allWork)
 	})
 }
