@@ -3,6 +3,7 @@ package nodetest
 import (
 	"context"
 	"errors"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -95,4 +96,19 @@ func TestKill_GrantsNoLostToken(t *testing.T) {
 			t.Errorf("a token is repeated: got %d after %d", after.Token(), before.Token())
 		}
 	})
+}
+
+// A node may be killed while it creates its replicas, and then starts again.
+func TestKill_DuringStart(t *testing.T) {
+	for yields := range 40 {
+		synctest.Test(t, func(t *testing.T) {
+			c := New(t, 1, &Options{Shards: 3})
+			for range yields {
+				runtime.Gosched()
+			}
+			killSlowly(t, c, 0, synctest.Wait)
+			c.Restart(0)
+			c.AwaitOwner(1)
+		})
+	}
 }

@@ -38,6 +38,9 @@ func (s fatalSink) Accept(_ string, level hclog.Level, msg string, pairs ...any)
 			text += ": " + err.Error()
 		}
 	}
+	if strings.Contains(text, errPowerLost.Error()) { // The sync of a killed node has failed.
+		return
+	}
 	if strings.HasPrefix(text, "panic: ") || strings.Contains(text, "panicked") {
 		s.c.checks.failf("the Raft library panicked: %s", text)
 	}
