@@ -28,7 +28,7 @@ type Balancer struct {
 	shards  *shard.Set
 	workers *worker.Registry
 	fitness *fitness.Monitor
-	paused  atomic.Bool
+	pauses  atomic.Int32 // the calls of Pause that have not resumed
 
 	// Only the goroutine in Run uses the fields below.
 	aliveSince       map[string]time.Duration        // since when each node has been continuously alive
@@ -281,7 +281,7 @@ func (b *Balancer) targetReplica(local *shard.Local) uint64 {
 // mayMove reports whether a handover may start. While an old callback is finishing, a move would
 // start a second callback alongside it.
 func (b *Balancer) mayMove(local *shard.Local) bool {
-	return b.inProgress[local.ID] == "" && !b.workers.Lingers(local) && !b.paused.Load()
+	return b.inProgress[local.ID] == "" && !b.workers.Lingers(local) && b.pauses.Load() == 0
 }
 
 // candidates returns this node and the voters that have been alive for a while, in order of

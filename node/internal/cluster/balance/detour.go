@@ -42,14 +42,15 @@ func (b *Balancer) observeLearners(now time.Duration) {
 // isDetour reports whether the shard should wait for a better target than the given node. A trial does
 // not wait, and neither does a move to a fitter node or to a node that can work on the shard.
 func (b *Balancer) isDetour(local *shard.Local, to string, now time.Duration) bool {
+	since, known := b.learnerSince[local.ID]
+	if !b.prefersLearner(local) || known && now-since >= maxLearnerWait {
+		return false
+	}
 	if b.improves(local, to) || to == b.fitness.Work.TrialNode(local.ID) {
 		return false
 	}
-	if b.candidateOf(local, preferredNode(local)).score() < b.candidateOf(local, to).score() {
-		return false // The preferred node would not get the shard as a voter either.
-	}
-	since, known := b.learnerSince[local.ID]
-	return b.prefersLearner(local) && (!known || now-since < maxLearnerWait)
+	// With a lower score, the preferred node would not get the shard as a voter either.
+	return b.candidateOf(local, preferredNode(local)).score() >= b.candidateOf(local, to).score()
 }
 
 // improves reports whether a node would be a better owner than this node, whatever the layout says.
@@ -60,8 +61,8 @@ func (b *Balancer) improves(local *shard.Local, node string) bool {
 // Pause keeps the balancer from starting handovers until resume is called. A stopping node
 // hands its shards over itself, because it must wait for their callbacks.
 func (b *Balancer) Pause() (resume func()) {
-	b.paused.Store(true)
-	return func() { b.paused.Store(false) }
+	b.pauses.Add(1)
+	return func() { b.pauses.Add(-1) }
 }
 
 // ReadyToYield reports whether a node that stops for good should hand its shards over now. That is the
