@@ -35,7 +35,6 @@ func (n *Node) BadValues() []BadValue {
 type badValues struct {
 	changed      syncx.Notifier
 	checkedTypes sync.Map // has each reflect.Type that a Typed has written as JSON
-	frozenKeys   sync.Map // has each key whose frozen Live value has a warning
 
 	mu  sync.Mutex // guards set
 	set map[*BadValue]struct{}

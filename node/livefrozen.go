@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -23,7 +24,7 @@ const (
 // A frozenValue is a Live value whose context has ended while its node is running.
 type frozenValue struct {
 	shard           *Shard
-	key             string
+	key, warning    string
 	cause           error
 	quietUntil      time.Time
 	logged, awaited atomic.Bool
@@ -33,6 +34,7 @@ type frozenValue struct {
 // value only if it is still used, because a value may belong to one request.
 func freeze(ctx context.Context, s *Shard, key string) *frozenValue {
 	f := &frozenValue{shard: s, key: key, cause: context.Cause(ctx)}
+	f.warning = fmt.Sprintf("in shard %d, the Live value of key %.128q gets no more updates, because its context has ended", s.ID(), key)
 	switch _, hasDeadline := ctx.Deadline(); {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		f.warn()
@@ -64,20 +66,15 @@ func (f *frozenValue) log() {
 	}
 }
 
-// warn logs the value and names it in Health, unless its key already has a warning.
+// warn logs the value and names it in Health, unless its record already has a warning.
 func (f *frozenValue) warn() {
 	n := f.shard.n
 	if f.quiet() {
 		return
 	}
-	w := base.Work{Kind: base.WorkLive, Name: f.key}
-	if _, warned := n.badValues.frozenKeys.LoadOrStore(f.key, nil); warned {
-		return
+	w := base.Work{Kind: base.WorkLive, Name: f.key, Key: strconv.Itoa(f.shard.ID())}
+	if n.rt.Failures.SetWarning(w, f.warning) {
+		f.log()
+		time.AfterFunc(frozenWarningTime, func() { n.rt.Failures.SetWarning(w, "") })
 	}
-	f.log()
-	n.rt.Failures.SetWarning(w, fmt.Sprintf("the Live value of key %.128q gets no more updates, because its context has ended", f.key))
-	time.AfterFunc(frozenWarningTime, func() {
-		n.rt.Failures.SetWarning(w, "")
-		n.badValues.frozenKeys.Delete(f.key)
-	})
 }

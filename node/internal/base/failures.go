@@ -145,12 +145,12 @@ func (f *Failures) Stuck(w Work, err error) (forget func()) {
 }
 
 // SetWarning reports a fault of some work that is not the error of a callback. An empty text ends the
-// report.
-func (f *Failures) SetWarning(w Work, text string) {
+// report. SetWarning reports whether the text has changed.
+func (f *Failures) SetWarning(w Work, text string) (changed bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.warnings[w] == text {
-		return
+		return false
 	}
 	if f.warnings == nil {
 		f.warnings = map[Work]string{}
@@ -160,6 +160,7 @@ func (f *Failures) SetWarning(w Work, text string) {
 		delete(f.warnings, w)
 	}
 	f.Changed.Notify()
+	return true
 }
 
 // Warnings returns the current texts of SetWarning, sorted.
