@@ -173,6 +173,7 @@ benchmarks:
 	$(need) wrk wrk
 	go run ./bench -check
 	go run ./bench -stress -check
+	go run ./bench -overload -check -run ' 2x'
 	go run ./bench/crdt -nodes 3 -rounds 1 -write 1s -partition 1s
 	go run ./bench/forward -rounds 1 -time 1s -streams 10
 	go run ./bench/moves -rounds 1 -mib 1 -shards 1 -log 1 -timers 1 -departed 1

@@ -15,12 +15,14 @@ import (
 
 	"github.com/oarlock/oarlock/bench/internal/harness"
 	"github.com/oarlock/oarlock/bench/internal/oarlock"
+	"github.com/oarlock/oarlock/bench/internal/overload"
 	"github.com/oarlock/oarlock/bench/internal/stress"
 )
 
 // TestMain is also what the processes of the tests run.
 func TestMain(m *testing.M) {
-	if harness.Worker(append(stress.Program().Systems, oarlock.System())...) {
+	systems := slices.Concat(stress.Program().Systems, overload.Program(oarlock.System()).Systems)
+	if harness.Worker(append(systems, oarlock.System())...) {
 		return
 	}
 	os.Exit(m.Run())

@@ -54,10 +54,10 @@ var (
 	//
 	// Any call to a shard can return this error. [ErrQuorumLost] comes only from a node that stops.
 	ErrNoQuorum = base.ErrNoQuorum
-	// ErrOverloaded means that this node or the shard's owner has too much in progress. The call was
-	// rejected at once, or it was a write whose context ended while it waited for room. Nothing was
-	// done, unless [Shard.DeletePrefix] also wraps [ErrUnknown].
-	// Try again later. The message names the limit, and docs/limits.md lists them all. The error also
+	// ErrOverloaded means that this node or the shard's owner has too much in progress. The call would
+	// have missed its deadline or exceeded a limit, or its context ended while it waited for room. Nothing
+	// was done, unless [Shard.DeletePrefix] also wraps [ErrUnknown].
+	// Try again later. The message names the cause, and docs/limits.md has the rules. The error also
 	// matches [ErrNoQuorum], so any call that can fail with that error may return it. Releases and
 	// renewals are never rejected.
 	ErrOverloaded = base.ErrOverloaded

@@ -48,6 +48,9 @@ func (n *Node) ownWarnings() (all []string) {
 		all = append(all, firstWarnings(texts, fmt.Sprintf("warnings about failing work of the kind %q", kind))...)
 	}
 	all = append(all, firstWarnings(n.rt.Failures.Warnings(), "warnings about task sets or Live values")...)
+	if n.rt.Refusals.Recent() {
+		all = append(all, "calls are refused because of overload: reduce the load, or spread it over more keys or nodes")
+	}
 	if warning := n.outgrown.warning.Load(); warning != nil {
 		all = append(all, *warning)
 	}

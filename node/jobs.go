@@ -105,7 +105,7 @@ func (s *Shard) fetchJobsPage(ctx context.Context, prefix string, after []byte) 
 	if page := readStaleView(ctx, s, g, func(m *fsm.Machine) *wire.JobsPage { return query.Jobs(m, q) }); page != nil {
 		return page, nil
 	}
-	reply, _, err := g.router.Ask(ctx, "list jobs", &wire.OwnerRequest{Ask: &wire.OwnerRequest_ListJobs{ListJobs: q}})
+	reply, err := g.router.AskForPage(ctx, "list jobs", &wire.OwnerRequest{Ask: &wire.OwnerRequest_ListJobs{ListJobs: q}}, len(after) > 0)
 	return reply.GetJobs(), err
 }
 

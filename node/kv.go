@@ -84,11 +84,10 @@ func (s *Shard) Get(ctx context.Context, key string) (_ Record, err error) {
 	q := &wire.Read{Key: []byte(key)}
 	res := readStaleView(ctx, s, g, func(m *fsm.Machine) *wire.ReadResult { return query.Record(m, q) })
 	if res == nil {
-		reply, _, err := g.router.Ask(ctx, "get", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Read{Read: q}})
+		res, err = g.router.Read(ctx, q)
 		if err != nil {
 			return Record{}, err
 		}
-		res = reply.GetRead()
 	}
 	if !res.GetFound() {
 		return Record{}, fmt.Errorf("get %q: %w", key, ErrNotFound)
@@ -135,6 +134,9 @@ func recordOf(r *fsmpb.Record) Record {
 // [ErrTooLarge], [ErrInvalid] and [ErrClosed].
 func (s *Shard) Put(ctx context.Context, key string, value []byte, o *PutOptions) (Revision, error) {
 	if err := checkPut("put", key, value, o); err != nil {
+		return 0, err
+	}
+	if err := s.refuseInFlood(ctx, "put", key, key); err != nil {
 		return 0, err
 	}
 	res, err := s.write(ctx, "put", &fsmpb.Op{Kind: &fsmpb.Op_Put{Put: putMessage(key, value, o)}})

@@ -181,7 +181,8 @@ func (l *Listing) fetchPage(q *wire.ListRecords, left int) (_ *wire.RecordsPage,
 	})
 	if page == nil {
 		var reply *wire.OwnerReply
-		reply, _, err = g.router.Ask(ctx, "list", &wire.OwnerRequest{Seen: q.GetAt(), Ask: &wire.OwnerRequest_ListRecords{ListRecords: q}})
+		continues := l.first != nil || l.pageTimeout > 0 // A watch must not fall behind other listings.
+		reply, err = g.router.AskForPage(ctx, "list", &wire.OwnerRequest{Seen: q.GetAt(), Ask: &wire.OwnerRequest_ListRecords{ListRecords: q}}, continues)
 		page = reply.GetRecords()
 	}
 	switch {

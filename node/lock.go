@@ -70,6 +70,8 @@ var _ Hold = (*Lock)(nil)
 //
 //   - the cause of ctx, which limits the wait;
 //   - [ErrHeld], after [LockOptions.Wait];
+//   - [ErrOverloaded], if many waiters are timing out and this call would too. With Wait, that error
+//     also matches ErrHeld, and comes early. A call with neither Wait nor a deadline keeps waiting;
 //   - [ErrLost], if the session, and with it the place in the queue, was lost while waiting;
 //   - [ErrConflict], if the name is in use as a semaphore;
 //   - [ErrNoQuorum], [ErrFenced], [ErrInvalid], [ErrTooLarge] or [ErrClosed].

@@ -83,7 +83,7 @@ func (s *Shard) fetchLocksPage(ctx context.Context, prefix, after string) (_ *wi
 	if err != nil {
 		return nil, err
 	}
-	reply, _, err := g.router.Ask(ctx, "list locks", &wire.OwnerRequest{Ask: &wire.OwnerRequest_ListLocks{ListLocks: &wire.ListLocks{Prefix: []byte(prefix), After: []byte(after)}}})
+	reply, err := g.router.AskForPage(ctx, "list locks", &wire.OwnerRequest{Ask: &wire.OwnerRequest_ListLocks{ListLocks: &wire.ListLocks{Prefix: []byte(prefix), After: []byte(after)}}}, after != "")
 	return reply.GetLocks(), err
 }
 

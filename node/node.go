@@ -12,6 +12,7 @@ import (
 
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/client/admission"
 	"github.com/oarlock/oarlock/node/internal/client/call"
 	"github.com/oarlock/oarlock/node/internal/client/forward"
 	"github.com/oarlock/oarlock/node/internal/client/ratelimit"
@@ -51,6 +52,7 @@ type Node struct {
 	bootstrap *bootstrap.Bootstrapper
 	departure *departure.Coordinator
 	lag       *planner.LagMonitor
+	updates   admission.Updates
 	calls     *call.Service
 	workers   *worker.Registry
 	forwards  *forward.Service
@@ -190,6 +192,7 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.rateLimits = ratelimit.New(n.rt, n.peers, n.bootstrapped)
 	n.bootstrap = bootstrap.New(n.rt, n.dir, n.peers)
+	n.updates = admission.NewUpdates(&n.rt.Refusals)
 	n.calls = call.NewService(n.rt, n.peers, shardRoute{n})
 	n.workers = worker.NewRegistry(n.rt, n.peers)
 	if !n.guest() {

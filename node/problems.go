@@ -56,7 +56,8 @@ func (n *Node) announceProblems(ctx context.Context, hasCertificateFiles bool) {
 	for ctx.Err() == nil {
 		changed, handlersChanged := n.badValues.changed.Next(), n.calls.Problems.Changed.Next()
 		workChanged, sizeChanged := n.rt.Failures.Changed.Next(), n.outgrown.changed.Next()
-		has := flags{problems: len(n.ownProblems()) > 0, warnings: n.rt.Failures.AnyFailing() || n.outgrown.warning.Load() != nil}
+		refusalsChanged := n.rt.Refusals.Changed.Next()
+		has := flags{problems: len(n.ownProblems()) > 0, warnings: n.rt.Failures.AnyFailing() || n.outgrown.warning.Load() != nil || n.rt.Refusals.Recent()}
 		if has != announced {
 			if n.peers.Gossip.Update(func(r *membership.Record) { r.HasProblems, r.HasWarnings = has.problems, has.warnings }) == nil {
 				announced = has
@@ -67,6 +68,7 @@ func (n *Node) announceProblems(ctx context.Context, hasCertificateFiles bool) {
 		case <-handlersChanged:
 		case <-workChanged:
 		case <-sizeChanged:
+		case <-refusalsChanged:
 		case <-poll:
 		case <-ctx.Done():
 		}

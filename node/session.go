@@ -45,7 +45,7 @@ func (s *Shard) Session(ctx context.Context, ttl time.Duration) (_ *Session, err
 	if err != nil {
 		return nil, err
 	}
-	x, err := g.sessions.OpenGuarded(ctx, s.guards, ttl)
+	x, err := g.sessions.OpenAdmitted(ctx, s.guards, ttl)
 	if err != nil {
 		return nil, err
 	}

@@ -253,6 +253,17 @@ func (s *Shard) write(ctx context.Context, what string, op *fsmpb.Op) (_ *fsmpb.
 	return g.sessions.Write(ctx, s.view(), what, op)
 }
 
+// refuseInFlood refuses a write before its command is built, which would double the cost of the refusal.
+// That matters only for the cheapest writes. Observers see the call under the given name.
+func (s *Shard) refuseInFlood(ctx context.Context, what, key, name string) (err error) {
+	g := s.n.shardParts(s.ID())
+	if s.err != nil || g == nil || !g.router.FloodsWrite(ctx, key) {
+		return nil
+	}
+	defer s.observe(ctx, what, name, false).End(&err)
+	return g.router.RefuseWrite(ctx)
+}
+
 func (s *Shard) view() session.View {
 	return session.View{Session: s.boundSession, Guards: s.guards, OnQueued: s.onQueued}
 }

@@ -29,6 +29,8 @@ type Stats struct {
 	// RequestsServed counts the requests received from other nodes.
 	RequestsServed uint64 `json:"requests_served"`
 	Retries        uint64 `json:"retries"` // Retries counts the attempts of calls beyond the first.
+	// CallsRefused counts the calls that this node refused with [ErrOverloaded], because too many were in progress.
+	CallsRefused uint64 `json:"calls_refused"`
 	// WatchWakeups counts how often a change under its prefix woke a watch on this node.
 	WatchWakeups uint64 `json:"watch_wakeups"`
 	// ConnectionsRefused counts the connections refused at this node's port.
@@ -126,6 +128,7 @@ func (n *Node) Stats() Stats {
 		RequestsSent:       c.RequestsSent.Load(),
 		RequestsServed:     c.RequestsServed.Load(),
 		Retries:            c.Retries.Load(),
+		CallsRefused:       n.rt.Refusals.Total(),
 		WatchWakeups:       c.Wakeups.Load(),
 		SessionStats:       sessionStats(&c.Sessions),
 	}

@@ -138,6 +138,13 @@ func (s *Shard) Txn(ctx context.Context, t Txn) (TxnResult, error) {
 	if err := t.validate(); err != nil {
 		return TxnResult{}, err
 	}
+	var firstKey string
+	if len(t.If) > 0 {
+		firstKey = t.If[0].Key
+	}
+	if err := s.refuseInFlood(ctx, "transaction", firstKey, ""); err != nil {
+		return TxnResult{}, err
+	}
 	msg := &fsmpb.Txn{Then: txnOps(t.Then), Else: txnOps(t.Else)}
 	for _, c := range t.If {
 		msg.If = append(msg.If, &fsmpb.Condition{

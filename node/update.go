@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
@@ -13,8 +14,8 @@ import (
 // the key has no record. The record's TTL and session are not kept.
 //
 // If the record changes concurrently, Update calls fn again with the new value, until ctx ends, so
-// fn must have no side effects. Under constant contention a call may not succeed before ctx ends.
-// Use [Shard.Add] for counters, and a lock in other such cases.
+// fn must have no side effects. A node's updates of a contended record take turns, and those that
+// would miss their deadlines fail with [ErrOverloaded]. For counters, [Shard.Add] is much faster.
 //
 // If fn returns an error, Update returns it wrapped and changes nothing. Other errors are those of
 // [Shard.Put].
@@ -29,7 +30,12 @@ func (s *Shard) Update(ctx context.Context, key string, fn func(old []byte) ([]b
 	defer cancel()
 	fresh := *s
 	fresh.stale = 0
+	update := s.n.updates.Begin(s.ID(), key)
+	defer update.End()
 	for {
+		if err := update.AwaitTurn(ctx); err != nil {
+			return 0, fmt.Errorf("update %q: %w", key, err)
+		}
 		old, err := fresh.Get(ctx, key)
 		if err != nil && !base.IsShardReply(err, ErrNotFound) {
 			return 0, err
@@ -37,11 +43,15 @@ func (s *Shard) Update(ctx context.Context, key string, fn func(old []byte) ([]b
 		if err == nil && old.Value == nil {
 			old.Value = []byte{} // The record is empty, not absent.
 		}
-		value, err := fn(old.Value)
+		value, err := update.Compute(fn, old.Value)
 		if err != nil {
 			return 0, fmt.Errorf("update %q: %w", key, err)
 		}
+		began := time.Now()
 		rev, err := fresh.CompareAndSwap(ctx, key, old.Mod, value, nil)
+		if err == nil {
+			update.Wrote(uint64(old.Mod), uint64(rev), time.Since(began))
+		}
 		if !base.IsShardReply(err, ErrConflict) {
 			return rev, err
 		}
@@ -62,6 +72,9 @@ func (s *Shard) Update(ctx context.Context, key string, fn func(old []byte) ([]b
 // bits. Other errors are those of Put.
 func (s *Shard) Add(ctx context.Context, key string, delta int64) (int64, error) {
 	if err := checkKey("add", key); err != nil {
+		return 0, err
+	}
+	if err := s.refuseInFlood(ctx, "add", key, ""); err != nil {
 		return 0, err
 	}
 	res, err := s.write(ctx, "add", &fsmpb.Op{Kind: &fsmpb.Op_Add{Add: &fsmpb.Add{Key: []byte(key), Delta: delta}}})

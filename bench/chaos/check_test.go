@@ -103,6 +103,7 @@ func TestChecks(t *testing.T) {
 		{"unseen write causes a conflict", "", "", watched(as(unknown, put(1, 0, "d", 0)), as(conflict, swap(7, 8, "e", 3, 0)))},
 		{"stale read under a wrong clock", "", "", watched(badClock, get(7, 8, "b", 2))},
 
+		{"refused call is applied", "true refusals", "is at 4", history.Events{{Kind: history.Counted, Outcome: history.OK, Revision: 4, Previous: 2, Token: 1}}},
 		{"retry is applied again", "applied once", "also", history.Events{put(1, 2, "a", 2), watch(1), change("a", 0, 1), change("a", 1, 2)}},
 
 		{"grant within a lease", "no early grant", "1s before", history.Events{hold(1, 3, 1), reserved, hold(4, 6, 2)}},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 // A barrier is closed while closedKey exists. It is broken if holderKey, which is ephemeral, does
@@ -49,7 +50,8 @@ func hold(ctx context.Context, s space, fn func(context.Context, node.Token) err
 	if err := fn(lock.Context(ctx), lock.Token()); err != nil {
 		return err
 	}
-	_, err = s.shard.Delete(context.WithoutCancel(ctx), s.prefix+closedKey)
+	releasing := base.InBackground(context.WithoutCancel(ctx)) // An overload must not refuse this write.
+	_, err = s.shard.Delete(releasing, s.prefix+closedKey)
 	return err
 }
 

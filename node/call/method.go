@@ -9,6 +9,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/codec"
+	"github.com/oarlock/oarlock/node/internal/client/admission"
 	"github.com/oarlock/oarlock/node/internal/client/call"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -141,7 +142,9 @@ func (m Method[Req, Resp]) Call(ctx context.Context, target Target, key string, 
 	if err == nil {
 		result, err = m.resultOf(reply)
 	}
-	if err != nil {
+	if admission.IsRefusal(err) {
+		err = admission.Wrap(m.Name, key, err)
+	} else if err != nil {
 		err = fmt.Errorf("call %q for key %q: %w", m.Name, key, err)
 	}
 	observed := err

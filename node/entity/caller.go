@@ -13,6 +13,7 @@ import (
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/client/admission"
 	delivery "github.com/oarlock/oarlock/node/internal/client/call"
 )
 
@@ -38,11 +39,20 @@ func (k *kind) call(ctx context.Context, key string, q *pb.Request) (result []by
 		ctx, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
+	ofKey, ofKind, err := k.awaitAdmission(ctx, delivery.Request{Key: key, Body: q.Body})
+	if err != nil {
+		return nil, err
+	}
+	var reply *pb.Reply
+	defer func() {
+		ofKind.Leave(reply != nil)
+		ofKey.Leave(reply != nil)
+	}()
 	if q.IdempotencyKey == nil {
 		k.caller.begin(key, q)
 		defer k.caller.end(key, q)
 	}
-	reply, err := k.retry(ctx, key, q)
+	reply, err = k.retry(ctx, key, q)
 	switch {
 	case err != nil && q.Uncertain && !errors.Is(err, node.ErrUnknown):
 		return nil, fmt.Errorf("%w: %w", node.ErrUnknown, err)
@@ -52,6 +62,25 @@ func (k *kind) call(ctx context.Context, key string, q *pb.Request) (result []by
 		return nil, errorOf(reply, k.opts.Errors)
 	}
 	return reply.Body, nil
+}
+
+// awaitAdmission waits until both the key and the kind have room for a request.
+func (k *kind) awaitAdmission(ctx context.Context, q delivery.Request) (ofKey, ofKind *admission.Ticket, err error) {
+	target := k.calls()
+	if err := target.Reserve(q); err != nil {
+		return nil, nil, err
+	}
+	defer target.Release(q)
+	ofKey, err = target.Admit(ctx, k.eachKey, admission.Call{Lane: admission.LaneID{Name: q.Key}, Cost: 1 + len(q.Body)/bytesPerUser})
+	if err != nil {
+		return nil, nil, err
+	}
+	ofKind, err = target.Admit(ctx, k.allKeys, target.AdmissionOf(q))
+	if err != nil {
+		ofKey.Leave(false)
+		return nil, nil, err
+	}
+	return ofKey, ofKind, nil
 }
 
 // retry returns the handler's answer, or the reason why there is none. It sets q.Uncertain once an

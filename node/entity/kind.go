@@ -14,6 +14,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/codec"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/client/admission"
 	delivery "github.com/oarlock/oarlock/node/internal/client/call"
 )
 
@@ -39,6 +40,9 @@ type kind struct {
 	method call.Method[[]byte, []byte] // carries all operations
 	caller *caller
 	shared *nodeState
+
+	// A call waits for its key first, so that a hot key takes little of the room for all keys.
+	eachKey, allKeys *admission.Queue
 
 	operations sync.Map // from a name to its *operation
 	onAlarm    atomic.Pointer[handler]
@@ -81,10 +85,12 @@ func open(ctx context.Context, n *node.Node, name string, o Options) (*kind, err
 	if err := o.validate(n); err != nil {
 		return nil, err
 	}
+	refusals := &bridge.Of(n).Runtime.Refusals
 	k := &kind{
 		n: n, name: name, opts: o, placement: placementOf(n, o.Pool), keys: keyspace.SpaceOf(name),
 		log: n.Logger().With("kind", name), target: n, caller: newCaller(),
 		method: methodOf(name, o.Propagator), shared: bridge.State[nodeState](n),
+		eachKey: admission.New(admission.ForEntities(maxQueued), refusals), allKeys: admission.New(admission.ForHandlers("calls to entities"), refusals),
 	}
 	if o.Pool != nil {
 		k.target = o.Pool
@@ -105,7 +111,7 @@ func methodOf(kind string, p call.Propagator) call.Method[[]byte, []byte] {
 func (k *kind) calls() *delivery.Target { return (*delivery.Target)(k.target.CallTarget()) }
 
 // topic names a kind's method of package call, and its topic for node.Node.Ask.
-func topic(kind string) string { return "oarlock/entity/" + kind }
+func topic(kind string) string { return delivery.EntityMethods + kind }
 
 // Name returns the kind's name.
 func (k *Kind[S]) Name() string { return k.kind.name }

@@ -7,6 +7,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
 	"github.com/oarlock/oarlock/node/internal/base/codec"
+	"github.com/oarlock/oarlock/node/internal/client/admission"
 )
 
 // An Operation is a function from Req to Resp that runs on an entity. [Define] creates it. It is
@@ -154,6 +155,9 @@ func (o *Operation[Req, Resp]) call(ctx context.Context, key string, id []byte, 
 }
 
 func (o *Operation[Req, Resp]) wrap(key string, err error) error {
+	if admission.IsRefusal(err) {
+		return admission.Wrap("call entity", key, err)
+	}
 	if err == nil {
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // Each key has one turn: the exclusive right to run a handler and to change the entity in memory. Calls,
@@ -143,6 +144,7 @@ func (j *job) noteOverload() { j.cell.queue.overload.Store(&overload{time.Now(),
 
 func (j *job) refuse() error {
 	j.noteOverload()
+	bridge.Of(j.t.n).Runtime.Refusals.Add()
 	return errBusy
 }
 

@@ -171,6 +171,15 @@ groups:
           summary: More than 5% of the node's calls fail.
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockcallsfailing
 
+      - alert: OarlockOverloaded
+        expr: rate(oarlock_calls_refused_total[2m]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The node keeps refusing calls because of overload.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockoverloaded
+
       - alert: OarlockLeasesExpiring
         expr: sum by (cluster, namespace, job, instance) (increase(oarlock_ownership_changes_total{cause="lease_expired"}[10m])) > 0
         for: 20m

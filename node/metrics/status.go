@@ -99,6 +99,7 @@ func statusFamilies() []statusFamily {
 		single(counter("oarlock_sessions_lost_total", "Sessions of this node that were lost."), func(v local) uint64 { return v.SessionsLost }),
 		single(counter("oarlock_holds_lost_total", "Holds lost with their session, by MaxHold or by a forced release."), func(v local) uint64 { return v.HoldsLost }),
 
+		single(counter("oarlock_calls_refused_total", "Calls refused because of overload."), func(v local) uint64 { return v.CallsRefused }),
 		single(counter("oarlock_call_retries_total", "Attempts of calls beyond the first."), func(v local) uint64 { return v.Retries }),
 		single(counter("oarlock_entries_proposed_total", "Log entries that this node proposed."), func(v local) uint64 { return v.Proposals }),
 		single(counter("oarlock_entries_applied_total", "Log entries that this node's replicas applied."), func(v local) uint64 { return v.Entries }),

@@ -26,8 +26,8 @@ type Program struct {
 	Draw func(path string, rows []Row) ([]string, error)
 	// Overview makes the plan of two minutes the default, instead of the plan of -quick.
 	Overview bool
-	// Stress is what -stress runs.
-	Stress Stress
+	// Stress is what -stress runs, and Overload what -overload runs.
+	Stress, Overload Stress
 }
 
 // options are the command-line flags.
@@ -40,6 +40,7 @@ type options struct {
 	rounds              int
 	failover, published bool
 	clusters            int
+	overload            bool
 	keep, stress        bool
 	profile             string
 	syncDelay, period   time.Duration
@@ -47,7 +48,7 @@ type options struct {
 
 // Main is the main function of the program. It returns the exit status.
 func Main(p Program) int {
-	if Worker(slices.Concat(p.Systems, p.Stress.Systems)...) {
+	if Worker(slices.Concat(p.Systems, p.Stress.Systems, p.Overload.Systems)...) {
 		return 0
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -79,6 +80,7 @@ func parse(args []string) (o options, err error) {
 	f.BoolVar(&o.full, "full", false, "everything, under 90 minutes")
 	f.BoolVar(&o.store, "store", false, "what a million records take, and an hour of writes; about 150 minutes")
 	f.BoolVar(&o.stress, "stress", false, "heavy loads beside an unrelated shard, about 7 minutes; -run selects scenarios, and -check makes them tiny")
+	f.BoolVar(&o.overload, "overload", false, "each load at 0.5, 1, 2 and 5 times its peak, 30 s a load; -run selects cases such as 'put 5x'")
 	f.BoolVar(&o.failover, "failover", false, "20 kills, freezes and graceful shutdowns, at the default and the shortest timeouts")
 	f.BoolVar(&o.published, "published", false, "the comparison with etcd in docs/benchmarks.md, on this disk and with 5 ms syncs")
 	f.IntVar(&o.clusters, "clusters", 1, "with -failover or -published, kill and freeze members in this many clusters at once")
@@ -98,7 +100,11 @@ func parse(args []string) (o options, err error) {
 	if f.NArg() > 0 {
 		return o, fmt.Errorf("unknown arguments: %q", f.Args())
 	}
-	if o.stress && (o.full || o.store || o.failover || o.published || o.json != "" || o.results != "" || o.systems != "" || o.rounds != 0 || o.syncDelay != 0) {
+	usesPlan := o.full || o.store || o.failover || o.published || o.json != "" || o.systems != ""
+	if o.overload && (usesPlan || o.stress) {
+		return o, errors.New("-overload can be combined only with -run, -rounds, -sync-delay, -results, -check, -dir, -keep and -profile")
+	}
+	if o.stress && (usesPlan || o.results != "" || o.rounds != 0 || o.syncDelay != 0) {
 		return o, errors.New("-stress can be combined only with -run, -check, -dir, -keep and -profile")
 	}
 	if o.syncDelay < 0 {
@@ -164,7 +170,10 @@ func (p Program) run(ctx context.Context, o options, out io.Writer) (err error) 
 		err = errors.Join(err, os.RemoveAll(dir))
 	}()
 	if o.stress {
-		return p.stress(ctx, o, dir, out)
+		return p.Stress.run(ctx, o, dir, out)
+	}
+	if o.overload {
+		return p.Overload.run(ctx, o, dir, out)
 	}
 	report := &report{systems: p.choose(o.systems), plan: plan, results: newResults()}
 	if len(report.systems) == 0 {

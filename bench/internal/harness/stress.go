@@ -8,31 +8,38 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"time"
 )
 
-// Stress is the part of a program that -stress runs. It drives its clusters itself.
+// Stress is the part of a program that -stress or -overload runs. It drives its clusters itself.
 type Stress struct {
 	Systems []System // the systems that Run starts; their servers implement Tasker
 	Run     func(ctx context.Context, o StressOptions, out io.Writer) error
 }
 
-// StressOptions are the flags that apply to -stress.
+// StressOptions are the flags that apply to -stress and -overload.
 type StressOptions struct {
 	Dir  string // an empty directory, which is removed afterwards
 	Only *regexp.Regexp
 	Tiny bool // use sizes that only show that the scenarios work
+
+	// The fields below apply only to -overload.
+	Keep      bool // leave the clusters' directories in Dir
+	Rounds    int
+	SyncDelay time.Duration
+	Results   string // the directory for the chart, or ""
 }
 
-// stress runs the stress scenarios in dir and describes the machine.
-func (p Program) stress(ctx context.Context, o options, dir string, out io.Writer) error {
-	if p.Stress.Run == nil {
+// run runs the scenarios in dir and describes the machine.
+func (s Stress) run(ctx context.Context, o options, dir string, out io.Writer) error {
+	if s.Run == nil {
 		return errors.New("-stress: this program has no stress scenarios; use go run ./bench")
 	}
 	m, err := look(dir)
 	if err != nil {
 		return err
 	}
-	err = p.Stress.Run(ctx, StressOptions{Dir: dir, Only: o.run, Tiny: o.check}, out)
+	err = s.Run(ctx, StressOptions{Dir: dir, Only: o.run, Tiny: o.check, Keep: o.keep, Rounds: o.rounds, SyncDelay: o.syncDelay, Results: o.results}, out)
 	m.after = loadAverage()
 	_, printErr := fmt.Fprintf(out, "\n%v\n", m)
 	return errors.Join(err, printErr)

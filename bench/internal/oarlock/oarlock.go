@@ -73,6 +73,14 @@ func open(ctx context.Context, m harness.Member, secret []byte) (harness.Server,
 	return s, nil
 }
 
+// NodeOf returns the node of a server, or nil if the server belongs to another system.
+func NodeOf(s harness.Server) *node.Node {
+	if ours, ok := s.(*server); ok {
+		return ours.Node
+	}
+	return nil
+}
+
 // own is the work of a shard. It only records that this node owns the shard.
 func (s *server) own(ctx context.Context, o node.Ownership) error {
 	s.set(o.Shard().ID(), true)

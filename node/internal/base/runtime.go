@@ -28,6 +28,7 @@ type Runtime struct {
 
 	Observers Observers
 	Failures  Failures
+	Refusals  Refusals
 
 	// Log writes in the background, so a logger that hangs delays no shard.
 	Log hclog.Logger

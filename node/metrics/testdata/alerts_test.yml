@@ -116,6 +116,20 @@ tests:
               summary: More than 5% of the node's calls fail.
               runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockcallsfailing
 
+  # Job b had one burst.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_calls_refused_total{job="a",instance="a1"}', values: '0+10x20'}
+      - {series: 'oarlock_calls_refused_total{job="b",instance="b1"}', values: '0x12 5000x7'}
+    alert_rule_test:
+      - alertname: OarlockOverloaded
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: The node keeps refusing calls because of overload.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockoverloaded
+
   # Job b had one stall, and rebalances all the time.
   - interval: 1m
     input_series:

@@ -32,6 +32,7 @@ func All(h history.Events) (results []Result) {
 	}{
 		{"linearizability", linearizability},
 		{"applied once", appliedOnce},
+		{"true refusals", refusals},
 		{"no overlap", overlap},
 		{"no early grant", earlyGrants},
 		{"rising tokens", tokens},

@@ -17,3 +17,13 @@ func appliedOnce(h history.Events, r *Result) {
 		}
 	}
 }
+
+// refusals checks that an overload has applied every call that succeeded, and none that was refused.
+func refusals(h history.Events, r *Result) {
+	for _, e := range h.Of(history.Counted) {
+		r.Checked++
+		if e.Revision < e.Previous || e.Revision > e.Previous+e.Token {
+			r.failf(e.Start, "counter %q is at %d after %d successes and %d unknown outcomes", e.Name, e.Revision, e.Previous, e.Token)
+		}
+	}
+}

@@ -41,6 +41,10 @@ const (
 	// Verified says that replicas were scrubbed and compared. Note has the findings.
 	Verified Kind = "verified"
 
+	// Counted says that counter Name was at Revision after an overload. Previous of its increments had
+	// succeeded, and Token more had an unknown outcome.
+	Counted Kind = "counted"
+
 	// Progress says that activity Name completed a round that began at Start. The Log keeps only
 	// the latest time of each activity.
 	Progress Kind = "progress"

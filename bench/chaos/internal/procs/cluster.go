@@ -79,7 +79,11 @@ func (c *Cluster) Now() time.Duration { return worker.Clock() - c.epoch }
 // Faults returns all faults that the cluster supports.
 func (c *Cluster) Faults() []schedule.Fault {
 	filled := func(i int) { c.members[i].process.mayFail.Store(true) }
-	return append(schedule.ProcessFaults(c), c.Machines.Faults(filled)...)
+	faults := append(schedule.ProcessFaults(c), c.Machines.Faults(filled)...)
+	if c.Release == "" { // Up to 0.7.0, an overloaded node may not recover.
+		faults = append(faults, schedule.Overload(c.overload))
+	}
+	return faults
 }
 
 // LastingFaults returns all lasting faults that the cluster supports.
@@ -101,6 +105,8 @@ func (c *Cluster) slowDisk(i int, delay time.Duration) {
 func (c *Cluster) busy(i, goroutines int) { c.addStrain(i, worker.Strain{Busy: goroutines}) }
 
 func (c *Cluster) failWork(i int, on bool) { c.addStrain(i, worker.Strain{FailWork: on}) }
+
+func (c *Cluster) overload(i int, on bool) { c.addStrain(i, worker.Strain{Overload: on}) }
 
 // addStrain sets what the running process of node i bears in addition to Config.Strain.
 func (c *Cluster) addStrain(i int, s worker.Strain) {

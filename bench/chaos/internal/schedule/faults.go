@@ -127,3 +127,12 @@ func DiskFaults(fill func(i int, on bool) error) []Fault {
 		Heal:   func(t Target) error { return fill(t.Node, false) },
 	}}
 }
+
+// Overload returns the fault in which a node's callers ask for more than the cluster can serve.
+func Overload(set func(i int, on bool)) Fault {
+	return Fault{
+		Name:   "overload",
+		Inject: func(t Target) (string, error) { set(t.Node, true); return "", nil },
+		Heal:   func(t Target) error { set(t.Node, false); return nil },
+	}
+}

@@ -61,6 +61,7 @@ type Strain struct {
 	Busy      int // goroutines that occupy the scheduler
 	SyncDelay time.Duration
 	FailWork  bool
+	Overload  bool
 }
 
 // Clock reads a monotonic clock that all processes of the machine share.
@@ -152,6 +153,9 @@ func applyStrains(n *probe.Node, c *workload.Client, strains <-chan Strain) {
 		}
 		ctx, stop := context.WithCancel(context.Background())
 		go strain.Busy(ctx, s.Busy, strain.Poll) // stops at the next strain
+		if s.Overload {
+			go c.Overload(ctx) // stops soon after the next strain
+		}
 		s = <-strains
 		stop()
 	}

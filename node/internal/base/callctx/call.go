@@ -192,3 +192,14 @@ func newCall(ctx context.Context, rt *base.Runtime, bounded bool) (*Call, error)
 	}
 	return call, nil
 }
+
+// ParentOf returns the caller's context if ctx is a Call, and otherwise ctx.
+func ParentOf(ctx context.Context) context.Context {
+	if c, ok := ctx.(*Call); ok {
+		return c.Parent
+	}
+	return ctx
+}
+
+// IsBackground is base.IsBackground, but does not make a Call create its real context.
+func IsBackground(ctx context.Context) bool { return base.IsBackground(ParentOf(ctx)) }

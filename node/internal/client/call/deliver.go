@@ -55,7 +55,7 @@ func (t *Target) Call(ctx context.Context, q Request) (*wire.CallReply, error) {
 	s := t.service
 	deadline := s.deadlineOf(ctx)
 	var last result
-	if h := s.handler(t.scope, q.Method); h != nil { // This path needs no timer.
+	if h := s.handler(t.scope, q.Method); h != nil && !s.queue.Crowded() { // This path needs no timer.
 		if hold, _ := h.route.Enter(q.Key); hold != nil {
 			last = resultOf(s.run(ctx, deadline, h, hold, q))
 			if last.err == nil {
@@ -76,7 +76,7 @@ func (t *Target) Call(ctx context.Context, q Request) (*wire.CallReply, error) {
 		q.Idempotent = false // The local attempt keeps its outcome.
 	}
 	if last.err == nil {
-		last = t.attempt(ctx, t.route.Likely(q.Key), q, false)
+		return t.deliver(ctx, q)
 	}
 	return t.finish(ctx, q, last)
 }
@@ -88,6 +88,7 @@ func (s *Service) admit(q Request) error {
 	}
 	if !s.outgoing.add(len(q.Body), maxOutgoing) {
 		s.calling.Leave()
+		s.rt.Refusals.Add()
 		return fmt.Errorf("%w: this node has reached its limit of %d calls or %d MiB of requests in progress", base.ErrOverloaded, maxOutgoing, maxBytes>>20)
 	}
 	return nil

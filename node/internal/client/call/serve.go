@@ -65,6 +65,7 @@ func (s *Service) run(ctx context.Context, deadline time.Time, h *handler, hold 
 	c := &handlerContext{caller: ctx, deadline: deadline, hold: hold, retried: q.Retried}
 	defer c.leave()
 	if !h.running.add(len(q.Body), maxRunning) {
+		s.rt.Refusals.Add()
 		return &wire.CallReply{
 			Status: wire.CallReply_OVERLOADED,
 			Body:   fmt.Appendf(nil, "the owner has reached its limit of %d running calls or %d MiB of requests for the method", maxRunning, maxBytes>>20),

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/client/admission"
 	"github.com/oarlock/oarlock/node/internal/client/retry"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -57,6 +58,7 @@ type Service struct {
 	rt           *base.Runtime
 	peers        *peer.Client
 	contacts     contacts
+	queue        *admission.Queue
 	waiting      retry.Queue[destination]
 	waitingBytes base.Quota
 	outgoing     load
@@ -100,6 +102,7 @@ func (l *load) remove(size int) {
 // NewService returns a service without handlers.
 func NewService(rt *base.Runtime, peers *peer.Client, shards Route) *Service {
 	s := &Service{rt: rt, peers: peers, calling: syncx.NewGate(), sending: syncx.NewGate()}
+	s.queue = admission.New(admission.ForHandlers("calls"), &rt.Refusals)
 	s.handlers.Store(&map[methodKey]*handler{})
 	s.waiting.MaxEach, s.waiting.MaxTotal = maxWaitingEach, maxWaiting
 	s.Shards = &Target{service: s, route: shards}

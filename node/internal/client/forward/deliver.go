@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"runtime"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/client/admission"
 	"github.com/oarlock/oarlock/node/internal/client/forward/hop"
 	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
 	"github.com/oarlock/oarlock/node/internal/client/forward/legacy"
@@ -35,6 +37,7 @@ type search struct {
 	upload shared.Upload
 	route  *hop.Route
 	trace  trace
+	ticket *admission.Ticket
 
 	deadline time.Time // limits the search, and not the handler
 	place    retry.Request[destination]
@@ -72,12 +75,24 @@ func (f *Handler) deliver(w http.ResponseWriter, r *http.Request, route *hop.Rou
 }
 
 // run makes attempts until the request has run or cannot run.
-func (s *search) run() (_ hop.Result, local bool) {
-	route := s.route
+func (s *search) run() (last hop.Result, local bool) {
+	defer func() { s.ticket.Leave(local || last.Outcome == hop.Answered) }()
+	route, crowded := s.route, s.queue.Crowded()
+	if crowded {
+		if err := s.admit(); err != nil {
+			return hop.Result{Outcome: hop.Unavailable, Err: err}, false
+		}
+		runtime.Gosched()
+	}
 	for node := ""; ; {
 		moved := route.Changed()
 		if s.tryHere() {
 			return hop.Result{}, true
+		}
+		if s.tries == 0 && !crowded {
+			if err := s.admit(); err != nil {
+				return hop.Result{Outcome: hop.Unavailable, Err: err}, false
+			}
 		}
 		if s.tries == 0 {
 			node = route.Likely(route.Key)

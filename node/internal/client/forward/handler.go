@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/client/admission"
 	"github.com/oarlock/oarlock/node/internal/client/forward/hop"
 	"github.com/oarlock/oarlock/node/internal/client/forward/legacy"
 	"github.com/oarlock/oarlock/node/internal/client/forward/shared"
@@ -50,6 +51,7 @@ type Cluster struct {
 type Handler struct {
 	*Service
 	cfg      Config
+	queue    *admission.Queue
 	endpoint *legacy.Endpoint
 	cluster  atomic.Pointer[Cluster] // nil until a request has seen the node in a cluster
 	warning  sync.Once               // of middleware that runs twice
@@ -57,7 +59,7 @@ type Handler struct {
 
 // NewHandler returns a handler. It warns if this node's tag is invalid.
 func (s *Service) NewHandler(c Config) *Handler {
-	f := &Handler{Service: s, cfg: c}
+	f := &Handler{Service: s, cfg: c, queue: admission.New(admission.ForHandlers("requests"), &s.rt.Refusals)}
 	f.endpoint = s.Legacy.NewEndpoint(legacy.Config{
 		Tag: c.Tag, Transport: c.Transport, Secured: c.Secured, AnyNode: c.AnyNode,
 		RouteOf: func(ctx context.Context, key string) (*hop.Route, error) {

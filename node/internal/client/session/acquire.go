@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/client/admission"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -30,12 +31,18 @@ type Request struct {
 // completed job, is returned without a grant.
 func (m *Manager) Acquire(ctx context.Context, v View, r *Request) (*Grant, *fsmpb.Result, error) {
 	failed := func(err error) (*Grant, *fsmpb.Result, error) {
-		return nil, nil, fmt.Errorf("%s %q: %w", r.What, r.Name, err)
+		return nil, nil, admission.Wrap(r.What, r.Name, err)
 	}
-	if !m.acquisitions.Take(1, base.MaxAcquisitions) {
-		return failed(base.Overloaded(base.MaxAcquisitions, "calls that wait for a lock, election or job", m.shard))
+	pending := m.pendingFor(ctx)
+	if !pending.acquisitions.Take(1, base.MaxAcquisitions) {
+		return failed(m.refuse(base.MaxAcquisitions, "calls that wait for a lock, election or job"))
 	}
-	defer m.acquisitions.Return(1)
+	defer pending.acquisitions.Return(1)
+	ticket, err := m.admitRequest(ctx, v, r)
+	if err != nil {
+		return failed(err)
+	}
+	defer ticket.Leave(false)
 	for limit := m.rt.AttemptTimeout(); ; {
 		s, err := m.sessionForGrant(ctx, v, r.TTL)
 		if err == nil && m.rt.Retired.Load() { // Nothing would release a grant made from now on.
@@ -44,7 +51,7 @@ func (m *Manager) Acquire(ctx context.Context, v View, r *Request) (*Grant, *fsm
 		if err != nil {
 			return failed(err)
 		}
-		a := &acquisition{session: s, req: r, guards: v.Guards, onQueued: v.OnQueued, dedicatedSession: r.TTL > 0, attemptTimeout: limit}
+		a := &acquisition{session: s, req: r, ticket: ticket, guards: v.Guards, onQueued: v.OnQueued, dedicatedSession: r.TTL > 0, attemptTimeout: limit}
 		sent := v.Guards.current()
 		g, res, err := a.run(ctx, &fsmpb.Op{Guards: sent, Kind: &fsmpb.Op_Lock{Lock: r.Op}})
 		switch {
@@ -89,7 +96,8 @@ func (m *Manager) sessionForGrant(ctx context.Context, v View, ttl time.Duration
 type acquisition struct {
 	session          *Session
 	req              *Request
-	guards           Guards // the view's guards
+	ticket           *admission.Ticket // covers the proposal, and not the wait for a holder
+	guards           Guards            // the view's guards
 	onQueued         func()
 	seq              uint64
 	round            uint64          // the listener's round when the operation began
@@ -113,6 +121,7 @@ func (a *acquisition) run(ctx context.Context, op *fsmpb.Op) (*Grant, *fsmpb.Res
 	a.seq, a.round = seq, a.session.manager.listener.round()
 	op.Session, op.Seq, op.Low = uint64(a.session.ID()), a.seq, low
 	reply, repeated, err := a.session.router.CommitWithin(sctx, a.attemptTimeout, a.req.What, op)
+	a.ticket.Leave(err == nil)
 	res := reply.Result
 	a.blocker = reply.Blocker
 	queued := err == nil && res.GetStatus() == fsmpb.Result_QUEUED
@@ -260,7 +269,7 @@ var errWaitTimeout = errors.New("the wait timed out")
 // For a grant with a Grace, the owner must know whether the reply arrived, because a grant that was
 // never held must not block the name. The node therefore confirms the grant in a second request and
 // does not use the grant until that request is answered.
-func (a *acquisition) awaitGrant(ctx context.Context) (*fsmpb.Result, error) {
+func (a *acquisition) awaitGrant(ctx context.Context) (result *fsmpb.Result, _ error) {
 	if a.req.Wait > 0 {
 		began := time.Now()
 		// Keep the remaining wait time in case the request is repeated.
@@ -269,6 +278,8 @@ func (a *acquisition) awaitGrant(ctx context.Context) (*fsmpb.Result, error) {
 		ctx, cancel = context.WithTimeoutCause(ctx, a.req.Wait, errWaitTimeout)
 		defer cancel()
 	}
+	ctx, leave := a.session.manager.waiters.Join(ctx, a.req.lane())
+	defer func() { leave(result != nil && result.GetStatus() == fsmpb.Result_OK) }()
 	a.session.manager.listener.queued.Add(1)
 	defer a.session.manager.listener.queued.Add(-1)
 	for confirmed := false; ; {
@@ -277,6 +288,8 @@ func (a *acquisition) awaitGrant(ctx context.Context) (*fsmpb.Result, error) {
 		switch {
 		case errors.Is(err, errWaitTimeout):
 			return nil, a.heldError()
+		case errors.Is(err, base.ErrOverloaded) && ctx.Err() != nil:
+			return nil, a.req.refusal(a.waitError(context.Cause(ctx)))
 		case err != nil:
 			// The call was waiting behind another holder. That is not a failure to reach an owner.
 			return nil, a.waitError(context.Cause(ctx))

@@ -17,6 +17,7 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/client/admission"
 	"github.com/oarlock/oarlock/node/internal/client/router"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 )
@@ -41,8 +42,9 @@ type Manager struct {
 	// be asked instead. The renewer's mutex guards it.
 	overdueAt map[string]time.Duration
 
-	writes, acquisitions, opens base.Quota          // of the calls in progress
-	writeBytes                  *semaphore.Weighted // of the writes whose values were copied
+	users, library pendingCalls // apart, so that the users' calls cannot crowd out the library's
+	opens          base.Quota   // of the sessions that are being opened
+	waiters        admission.Waiters
 
 	mu       sync.Mutex // guards the fields below
 	all      map[*Session]struct{}
@@ -61,10 +63,12 @@ type pendingOpen struct {
 // the callbacks.
 func NewManager(rt *base.Runtime, peers *peer.Client, r *router.Router, renewer *Renewer, callbacks *Callbacks) *Manager {
 	m := &Manager{
-		scope:      &scope{rt: rt, peers: peers, shard: r.Local.ID, router: r, renewer: renewer, callbacks: callbacks},
-		all:        map[*Session]struct{}{},
-		writeBytes: semaphore.NewWeighted(base.MaxPendingBytes),
-		overdueAt:  map[string]time.Duration{},
+		scope:     &scope{rt: rt, peers: peers, shard: r.Local.ID, router: r, renewer: renewer, callbacks: callbacks},
+		all:       map[*Session]struct{}{},
+		users:     pendingCalls{writeBytes: semaphore.NewWeighted(base.MaxPendingBytes)},
+		library:   pendingCalls{writeBytes: semaphore.NewWeighted(base.MaxPendingBytes)},
+		waiters:   admission.NewWaiters(&rt.Refusals),
+		overdueAt: map[string]time.Duration{},
 	}
 	m.listener.init(m)
 	return m
@@ -191,7 +195,7 @@ func (m *Manager) Open(ctx context.Context, guards []*fsmpb.Guard, ttl time.Dura
 	open := len(m.all)
 	m.mu.Unlock()
 	if !m.opens.Take(1, base.MaxSessions-open) {
-		return nil, fmt.Errorf("open session: %w", base.Overloaded(base.MaxSessions, "sessions", m.shard))
+		return nil, fmt.Errorf("open session: %w", m.refuse(base.MaxSessions, "sessions"))
 	}
 	defer m.opens.Return(1)
 	return m.openInTime(ctx, guards, ttl)

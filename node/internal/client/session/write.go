@@ -8,10 +8,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/client/admission"
 )
 
 // View says under which session and guards a call is made.
@@ -27,21 +30,33 @@ type View struct {
 // applied, Write opens another and tries again.
 //
 // Write replaces the values in op with copies, because the operation may outlive the call. It first
-// waits for room within the limit on pending bytes, so that a waiting call costs next to nothing.
+// waits for admission, so that a waiting call costs next to nothing.
 func (m *Manager) Write(ctx context.Context, v View, what string, op *fsmpb.Op) (*fsmpb.Result, error) {
-	if op.GetForce() == nil { // A release is never rejected.
-		if !m.writes.Take(1, base.MaxPendingWrites) {
-			return nil, fmt.Errorf("%s: %w", what, base.Overloaded(base.MaxPendingWrites, "pending writes", m.shard))
-		}
-		defer m.writes.Return(1)
-		size := int64(op.SizeVT())
-		// TryAcquire comes first, because Acquire makes ctx allocate its channel.
-		if !m.writeBytes.TryAcquire(size) && m.writeBytes.Acquire(ctx, size) != nil {
-			full := base.Overloaded(base.MaxPendingBytes>>20, "MiB of pending writes", m.shard)
-			return nil, fmt.Errorf("%s: %w: %w", what, full, context.Cause(ctx))
-		}
-		defer m.writeBytes.Release(size)
+	if op.GetForce() != nil { // A release never waits.
+		return m.writeCopy(ctx, v, what, op)
 	}
+	pending := m.pendingFor(ctx)
+	if !pending.writes.Take(1, base.MaxPendingWrites) {
+		return nil, fmt.Errorf("%s: %w", what, m.refuse(base.MaxPendingWrites, "pending writes"))
+	}
+	defer pending.writes.Return(1)
+	size := op.SizeVT()
+	// TryAcquire comes first, because Acquire makes ctx allocate its channel.
+	if !pending.writeBytes.TryAcquire(int64(size)) && pending.writeBytes.Acquire(ctx, int64(size)) != nil {
+		full := m.refuse(base.MaxPendingBytes>>20, "MiB of pending writes")
+		return nil, fmt.Errorf("%s: %w: %w", what, full, context.Cause(ctx))
+	}
+	defer pending.writeBytes.Release(int64(size))
+	ticket, err := m.admit(ctx, v, admission.Call{Cost: writeCost(op, size), KeyHash: xxhash.Sum64(keyOf(op))})
+	if err != nil {
+		return nil, admission.Wrap(what, string(keyOf(op)), err)
+	}
+	res, err := m.writeCopy(ctx, v, what, op)
+	ticket.Leave(answered(err))
+	return res, err
+}
+
+func (m *Manager) writeCopy(ctx context.Context, v View, what string, op *fsmpb.Op) (*fsmpb.Result, error) {
 	copyValues(op)
 	return untilAdmitted(ctx, func() (*fsmpb.Result, error) { return m.write(ctx, v, what, op) })
 }

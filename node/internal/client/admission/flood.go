@@ -1,0 +1,100 @@
+package admission
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// crowdWaiters is the number of waiting calls from which they may be what keeps the processors busy.
+	crowdWaiters = 512
+	// A flood needs a waiter for each timePerWaiter of its timeout and two processors. Fewer than 4,000
+	// calls a second therefore always wait through a failover, however busy the process is.
+	timePerWaiter = 250 * time.Microsecond
+	// A flood goes on while each period has at least floodRefusals refusals, and one for every four successes.
+	floodPeriod, floodRefusals = 250 * time.Millisecond, 256
+	// maxClosure is how long a lane stays closed without a new decision.
+	maxClosure = 100 * time.Millisecond
+)
+
+// A flood is an overload in which the newcomers themselves use up the processors. A waiting goroutine
+// costs about as much as a small call, so nothing succeeds, and the lanes would take that for an outage.
+// During a flood, only enough calls wait to keep the lanes at work.
+type flood struct {
+	// closures has the lanes that refuse newcomers without the queue's mutex, on which those would pile up.
+	closures [64]atomic.Pointer[closure]
+	refused  atomic.Int64
+
+	// The queue's mutex guards the fields below.
+	timeout   time.Duration // of the flood's calls, or zero while there is no flood
+	since     time.Time     // the start of the flood's current period, or else of a crowd's wait
+	succeeded int           // since that time, like refused
+}
+
+// observe begins or ends a flood, at the arrival of a call that finds no room.
+func (f *flood) observe(call timeLimit, waiting int, busy bool) {
+	elapsed := call.arrived.Sub(f.since)
+	switch {
+	case f.timeout > 0:
+		if elapsed < floodPeriod {
+			return
+		}
+		if elapsed > 4*floodPeriod || int(f.refused.Load()) < max(floodRefusals, f.succeeded/4) {
+			f.timeout = 0
+		}
+	case waiting >= crowdWaiters:
+		lasts := elapsed >= call.timeout/5*2 // The calls of a burst that can meet its deadline arrive sooner.
+		crowded := lasts && busy && waiting >= int(call.timeout/timePerWaiter)*processors()/2
+		hopeless := elapsed/time.Duration(f.succeeded+1) > call.timeout/time.Duration(waiting)
+		if !crowded || !hopeless {
+			return
+		}
+		f.timeout = call.timeout
+	}
+	f.since, f.succeeded = call.arrived, 0
+	f.refused.Store(0)
+}
+
+// A closure says which newcomers a lane refuses.
+type closure struct {
+	lane    LaneID
+	keys    keyVote
+	timeout time.Duration // of the flood
+	until   time.Time
+	waiting int // the lane opens again once this cost waits
+}
+
+func (c *closure) refuses(call Call, limit timeLimit) bool {
+	if c == nil || c.lane != call.Lane || call.Continues || c.keys.isBystander(call.KeyHash) {
+		return false
+	}
+	return limit.timeout > 0 && limit.timeout/2 < c.timeout && limit.arrived.Before(c.until)
+}
+
+func (f *flood) closureOf(id LaneID) *atomic.Pointer[closure] {
+	return &f.closures[uint(id.Group)%uint(len(f.closures))]
+}
+
+// closeIfFull closes a lane during a flood if twice its share of the limit waits, and reports whether it did.
+func (f *flood) closeIfFull(l *lane, share int, now time.Time) bool {
+	enough := max(2*share, minWaiters)
+	if f.timeout == 0 || l.waiting.cost <= enough {
+		return false
+	}
+	l.beginOverload(now, f.timeout)
+	// The crowd that began the flood would keep the garbage collector busy until its deadlines.
+	for _, crowd := range []*line{&l.late, &l.waiting} {
+		for t := crowd.first(); t != nil && l.isLate(t, now) && t.timeout/2 < f.timeout; t = crowd.first() {
+			t.evict()
+		}
+	}
+	f.closureOf(l.id).Store(&closure{lane: l.id, keys: l.keys, timeout: f.timeout, until: now.Add(maxClosure), waiting: enough * 3 / 4})
+	return true
+}
+
+// openIfRoom ends the closure of a lane that has room for waiters again.
+func (f *flood) openIfRoom(l *lane) {
+	if c := f.closureOf(l.id).Load(); c != nil && c.lane == l.id && l.waiting.cost <= c.waiting {
+		f.closureOf(l.id).Store(nil)
+	}
+}

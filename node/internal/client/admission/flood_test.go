@@ -1,0 +1,62 @@
+package admission
+
+import (
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+)
+
+// busyQueue returns a queue whose two processors count as busy, which virtual time cannot cause.
+func busyQueue(t *testing.T) *Queue {
+	before := runtime.GOMAXPROCS(min(runtime.GOMAXPROCS(0), 2))
+	t.Cleanup(func() { runtime.GOMAXPROCS(before) })
+	q := New(ForShards("calls"), &base.Refusals{})
+	q.scheduler.late.Store(&lateProbe{delay: busyDelay, until: time.Now().Add(time.Hour)})
+	return q
+}
+
+// A flood is refused although nothing succeeds. It spares other calls, and ends with its cause.
+func TestFlood_BeginsAndEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ms = time.Millisecond
+		flooding := &stream{serve: parallel(time.Hour), count: 20_000, every: ms / 20, timeout: time.Second}
+		spared := []*stream{
+			{call: Call{Lane: LaneID{Group: 2}}, count: 20, after: 600 * ms, timeout: time.Second},
+			{background: true, count: 20, after: 600 * ms, timeout: time.Second},
+			{count: 20, after: 600 * ms},
+			{count: 3000, after: 3 * time.Second, timeout: time.Second},
+		}
+		for _, s := range spared {
+			s.serve = parallel(ms)
+		}
+		offerTo(t, busyQueue(t), append(spared, flooding)...)
+		if got := flooding.refused.Load(); got < int64(flooding.count/2) {
+			t.Errorf("%d of %d calls were refused, want most", got, flooding.count)
+		}
+		for _, s := range spared {
+			s.wantSuccesses(t, s.count)
+		}
+	})
+}
+
+// In a busy process, neither a failover nor a burst is a flood.
+func TestFlood_LosesNothing(t *testing.T) {
+	const ms = time.Millisecond
+	for name, streams := range map[string]func() *stream{
+		"Failover": func() *stream {
+			return &stream{serve: serial(ms/20, 2*time.Second), count: 9000, every: ms / 3, timeout: 3 * time.Second}
+		},
+		"Burst": func() *stream {
+			return &stream{serve: serial(ms/25, 350*ms), count: 14_000, every: ms / 40, timeout: time.Second}
+		},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			s := streams()
+			offerTo(t, busyQueue(t), s)
+			s.wantSuccesses(t, s.count)
+		})
+	}
+}

@@ -1,0 +1,68 @@
+package admission
+
+import "time"
+
+// unitBytes is the amount of data that costs as much as one small call.
+const unitBytes = 8 << 10
+
+// CostOf returns the cost of a call that carries the given number of bytes.
+func CostOf(bytes int) int { return 1 + bytes/unitBytes }
+
+// A Policy describes the calls of a Queue.
+type Policy struct {
+	what string // names the calls in errors
+	// The bounds of the limit on the cost of the running calls. A lane may always run one call.
+	minLimit, maxLimit int
+	calmLimit          int // the lowest limit while no call waits
+	perProcessor       int // bounds the limit during an overload, unless the nodes are distant
+	// patience is set for calls that run the user's code, which may block for any time, or wait for
+	// another call. A call that has run for this long is overdue, and no longer counts.
+	patience time.Duration
+	serial   bool // each lane is a key whose calls run one at a time, and has the whole limit
+	maxLane  int  // if set, limits the waiting and running calls of a lane together
+}
+
+// ForShards returns the policy for requests that a shard's owner answers by itself.
+func ForShards(what string) Policy {
+	return Policy{what: what, minLimit: 64, calmLimit: 256, perProcessor: 192, maxLimit: 8192}
+}
+
+// ForHandlers returns the policy for requests that run a handler of the user.
+func ForHandlers(what string) Policy {
+	return Policy{what: what, minLimit: 64, calmLimit: 128, perProcessor: 48, maxLimit: 8192, patience: 100 * time.Millisecond}
+}
+
+// ForEntities returns the policy for the calls to each single entity, which accepts maxCalls at once.
+func ForEntities(maxCalls int) Policy {
+	return Policy{what: "calls to the entity", minLimit: 128, calmLimit: 128, maxLimit: maxCalls, serial: true, maxLane: maxCalls}
+}
+
+// A LaneID identifies calls that make progress together.
+type LaneID struct {
+	Group int // usually a shard
+	Name  string
+}
+
+// maxHandlerLanes bounds the lanes of one handler, because a pool may have very many partitions.
+const maxHandlerLanes = 32
+
+// HandlerLane returns the lane for a handler's requests to a shard or partition.
+func HandlerLane(name string, group int) LaneID {
+	return LaneID{Group: group % maxHandlerLanes, Name: name}
+}
+
+// A Call describes what asks for admission.
+type Call struct {
+	Lane LaneID
+	Cost int
+	// KeyHash identifies the call's key. If one key overloads a lane, its calls are refused first.
+	KeyHash uint64
+	// Continues marks a later step of admitted work. Such a call counts, but does not wait.
+	Continues bool
+	// Ordered marks a call that must not run after a later call. It is refused instead.
+	Ordered bool
+	// MaxWait, if positive, limits the wait in addition to the context.
+	MaxWait time.Duration
+	// Urgent, if it is closed during the wait, lets the call run without a ticket.
+	Urgent <-chan struct{}
+}

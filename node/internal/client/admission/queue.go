@@ -1,0 +1,185 @@
+package admission
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/callctx"
+)
+
+// A Queue admits one kind of call. It is safe for concurrent use.
+type Queue struct {
+	policy     Policy
+	refusals   *base.Refusals
+	errRefused error
+	pausing    atomic.Int32
+	flood      flood
+
+	mu        sync.Mutex // guards the fields below, the lanes and the tickets
+	lanes     map[LaneID]*lane
+	spare     *lane // saves an allocation for each call of a calm node
+	running   int   // the cost of the running calls that count
+	waiting   int   // the number of waiting calls
+	window    window
+	scheduler schedulerProbe
+}
+
+// New returns an empty queue, which reports to refusals.
+func New(p Policy, refusals *base.Refusals) *Queue {
+	return &Queue{
+		policy: p, refusals: refusals, lanes: map[LaneID]*lane{}, window: window{limit: p.calmLimit},
+		errRefused: &refusal{what: p.what},
+	}
+}
+
+// Enter waits until the call may run. The caller must then call Leave on the ticket. An error matches
+// ErrNoQuorum. It also matches ErrOverloaded if overload is the reason, and the cause of ctx if that
+// has ended.
+func (q *Queue) Enter(ctx context.Context, c Call) (*Ticket, error) {
+	if callctx.IsBackground(ctx) {
+		return nil, nil
+	}
+	limit := timeLimitOf(ctx)
+	if c.MaxWait > 0 {
+		limit.timeout = min(limit.timeout, c.MaxWait)
+	}
+	if q.flood.closureOf(c.Lane).Load().refuses(c, limit) {
+		return nil, q.Refuse(ctx)
+	}
+	t, turn := q.enqueue(c, limit)
+	if t == nil {
+		return nil, q.Refuse(ctx)
+	}
+	if turn == nil {
+		return t, nil
+	}
+	switch cause := await(ctx, turn, c); {
+	case cause == errUrgent:
+		t.Leave(false)
+		return nil, nil
+	case cause != nil:
+		return nil, q.abandon(t, cause)
+	case t.began.IsZero(): // The call was evicted.
+		return nil, q.errRefused
+	}
+	return t, nil
+}
+
+// Crowded reports whether the queue was recently full while the processors were busy. Only then do calls
+// to this node's own handlers need admission. They must yield the processor after Enter, because handlers
+// that never block would otherwise pile up in Go's scheduler instead of the queue.
+func (q *Queue) Crowded() bool {
+	return q.scheduler.late.Load() != nil && q.scheduler.busy(time.Now())
+}
+
+// Floods reports whether a flood would make Enter refuse the call. The caller can then use Refuse
+// instead, before it has spent anything on the call.
+func (q *Queue) Floods(ctx context.Context, c Call) bool {
+	closure := q.flood.closureOf(c.Lane).Load()
+	return closure != nil && closure.refuses(c, timeLimitOf(ctx)) && !callctx.IsBackground(ctx)
+}
+
+// enqueue returns nil if the call is refused. If the call must wait, the channel is closed at its turn.
+func (q *Queue) enqueue(c Call, limit timeLimit) (*Ticket, <-chan struct{}) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	l, now := q.laneLocked(c.Lane), limit.arrived
+	l.keys.vote(c.KeyHash)
+	q.window.wasEmpty = q.window.wasEmpty || q.running+l.overdue.cost == 0
+	if l.hasWaiters() || q.running >= q.window.limit {
+		q.scheduler.probe(now)
+	}
+	if c.Continues || !l.hasWaiters() && q.hasRoomLocked(l, c.Cost, now) {
+		t := q.newTicket(l, c.Cost, limit)
+		t.continues = c.Continues
+		q.startLocked(t, now)
+		return t, nil
+	}
+	q.window.round.limited = true
+	if limit.timeout > 0 && q.refusesLocked(l, c, limit) {
+		q.window.round.refused = true
+		return nil, nil
+	}
+	t, turn := q.newTicket(l, c.Cost, limit), make(chan struct{})
+	t.ordered, t.wake = c.Ordered, func() { close(turn) }
+	t.moveTo(&l.waiting)
+	q.dispatchLocked(l, now)
+	return t, turn
+}
+
+// refusesLocked reports whether a newcomer that finds no room should not even wait.
+func (q *Queue) refusesLocked(l *lane, c Call, limit timeLimit) bool {
+	now := limit.arrived
+	q.flood.observe(limit, q.waiting, q.scheduler.busy(now))
+	if q.flood.closeIfFull(l, q.window.limit/len(q.lanes), now) && q.flood.closureOf(l.id).Load().refuses(c, limit) {
+		q.window.round.flooded = true
+		return true
+	}
+	full := q.policy.maxLane > 0 && l.cost()+c.Cost > q.policy.maxLane
+	return full || l.refuses(now, c.KeyHash, limit.timeout)
+}
+
+var errUrgent = errors.New("the call may wait no longer")
+
+// await returns the cause of ctx or errUrgent, or nil if the turn comes first.
+func await(ctx context.Context, turn <-chan struct{}, c Call) error {
+	if deadline, ok := ctx.Deadline(); c.MaxWait > 0 && (!ok || time.Until(deadline) > c.MaxWait) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.MaxWait)
+		defer cancel()
+	}
+	ends := callctx.EndsOf(ctx)
+	defer ends.Stop()
+	select {
+	case <-turn:
+		if ctx.Err() == nil {
+			return nil
+		}
+	case <-c.Urgent:
+		return errUrgent
+	case <-ends.Parent:
+		return context.Cause(callctx.ParentOf(ctx))
+	case <-ends.Node:
+	case <-ends.Hold:
+	case <-ends.Timeout:
+	}
+	<-ctx.Done() // The context learns of its end a moment after those channels.
+	return context.Cause(ctx)
+}
+
+// abandon removes a call whose context has ended during its wait, and returns the call's error.
+func (q *Queue) abandon(t *Ticket, cause error) error {
+	q.mu.Lock()
+	now := time.Now()
+	overloaded := t.line != nil && t.timeLeft(now) <= 0 && t.lane.expire(t, now)
+	t.leaveLocked(false)
+	q.mu.Unlock()
+	if !overloaded {
+		return fmt.Errorf("%w: %w", base.ErrNoQuorum, cause)
+	}
+	q.refusals.Add()
+	return &refusal{what: q.policy.what, cause: cause}
+}
+
+func (q *Queue) laneLocked(id LaneID) *lane {
+	l := q.lanes[id]
+	if l != nil {
+		return l
+	}
+	l, q.spare = q.spare, nil
+	if l == nil {
+		l = new(lane)
+	}
+	*l = lane{id: id}
+	q.lanes[id] = l
+	return l
+}
+
+func (q *Queue) newTicket(l *lane, cost int, limit timeLimit) *Ticket {
+	return &Ticket{queue: q, lane: l, cost: cost, timeLimit: limit, found: l.progress}
+}

@@ -1,0 +1,348 @@
+package admission
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+)
+
+// A service does the work of an admitted call, and reports whether the answer came in time.
+type service func(context.Context) bool
+
+// parallel serves any number of calls at once.
+func parallel(delay time.Duration) service {
+	return func(ctx context.Context) bool { return syncx.Sleep(ctx, delay) }
+}
+
+// serial serves one call after another, beginning after a stall. It wastes its time on calls that
+// expire while it works.
+func serial(each, stall time.Duration) service {
+	var mu sync.Mutex
+	resumes := time.Now().Add(stall)
+	var free time.Time
+	return func(ctx context.Context) bool {
+		if !syncx.Sleep(ctx, time.Until(resumes)) {
+			return false
+		}
+		mu.Lock()
+		delay := max(time.Until(free), 0) + each
+		free = time.Now().Add(delay)
+		mu.Unlock()
+		return syncx.Sleep(ctx, delay)
+	}
+}
+
+// A stream is a series of equal calls, with their outcomes.
+type stream struct {
+	call                  Call
+	serve                 service
+	count                 int
+	after, every, timeout time.Duration
+	background            bool
+	cancels               bool // the timeout is a cancellation, as that of an HTTP client
+
+	succeeded, refused, wasted atomic.Int64
+}
+
+func (s *stream) makeCall(q *Queue) {
+	ctx := context.Background()
+	var cancel context.CancelFunc
+	if s.cancels {
+		ctx, cancel = context.WithCancel(ctx)
+		defer cancel()
+		defer time.AfterFunc(s.timeout, cancel).Stop()
+	} else if s.timeout > 0 {
+		ctx, cancel = context.WithTimeout(ctx, s.timeout)
+		defer cancel()
+	}
+	if s.background {
+		ctx = base.InBackground(ctx)
+	}
+	ticket, err := q.Enter(ctx, s.call)
+	switch {
+	case errors.Is(err, base.ErrOverloaded):
+		s.refused.Add(1)
+	case err != nil:
+	case s.serve(ctx):
+		s.succeeded.Add(1)
+		ticket.Leave(true)
+	default:
+		s.wasted.Add(1)
+		ticket.Leave(false)
+	}
+}
+
+// offer runs the streams together, and checks that they leave nothing in the queue.
+func offer(t *testing.T, p Policy, streams ...*stream) {
+	t.Helper()
+	offerTo(t, New(p, &base.Refusals{}), streams...)
+}
+
+func offerTo(t *testing.T, q *Queue, streams ...*stream) {
+	t.Helper()
+	var wg sync.WaitGroup
+	for _, s := range streams {
+		s.call.Cost = max(s.call.Cost, 1)
+		wg.Go(func() {
+			time.Sleep(s.after)
+			for range s.count {
+				wg.Go(func() { s.makeCall(q) })
+				time.Sleep(s.every)
+			}
+		})
+	}
+	wg.Wait()
+	time.Sleep(2 * time.Second)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.lanes) > 0 || q.running != 0 {
+		t.Errorf("got %d lanes and a running cost of %d after the last call, want none", len(q.lanes), q.running)
+	}
+}
+
+func (s *stream) wantSuccesses(t *testing.T, want int) {
+	t.Helper()
+	if got := s.succeeded.Load(); got < int64(want) {
+		t.Errorf("%d of %d calls succeeded, want %d; %d were refused and %d expired after their turn", got, s.count, want, s.refused.Load(), s.wasted.Load())
+	}
+}
+
+// fivefold offers a service of 250 calls a second five times as many, for four seconds.
+func fivefold(stall time.Duration) *stream {
+	return &stream{call: Call{Cost: 32}, serve: serial(4*time.Millisecond, stall), count: 5000, every: 800 * time.Microsecond, timeout: time.Second}
+}
+
+func inBubble(t *testing.T, name string, f func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, f) })
+}
+
+// An overloaded service works at its capacity, also after a stall has filled the queue.
+func TestQueue_Overload(t *testing.T) {
+	for name, c := range map[string]struct {
+		policy Policy
+		stall  time.Duration
+		want   int
+	}{
+		"Shards":     {ForShards("calls"), 0, 1000},
+		"Handlers":   {ForHandlers("calls"), 0, 1000},
+		"AfterStall": {ForShards("calls"), 2 * time.Second, 480},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			s := fivefold(c.stall)
+			offer(t, c.policy, s)
+			s.wantSuccesses(t, c.want)
+			if got := s.refused.Load(); got < int64(s.count/4) {
+				t.Errorf("%d of %d calls were refused, want most of the excess", got, s.count)
+			}
+		})
+	}
+}
+
+// The service also works at its capacity if the callers cancel instead of setting deadlines.
+func TestQueue_Cancellations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := fivefold(0)
+		s.cancels = true
+		offer(t, ForShards("calls"), s)
+		s.wantSuccesses(t, 900)
+	})
+}
+
+// Long polls all reach their handler, although they end at their deadlines.
+func TestQueue_LongPolls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &stream{serve: parallel(time.Hour), count: 10_000, every: 400 * time.Microsecond, timeout: time.Second}
+		offer(t, ForHandlers("calls"), s)
+		if got := s.wasted.Load(); got != int64(s.count) {
+			t.Errorf("%d of %d polls reached the handler", got, s.count)
+		}
+	})
+}
+
+// A burst of waiters that all get the lock in time is not thinned because one impatient waiter times out.
+func TestWaiters_OneTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := NewWaiters(&base.Refusals{})
+		var wg sync.WaitGroup
+		var granted atomic.Int64
+		join := func(timeout, grantAfter time.Duration) {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			ctx, leave := w.Join(ctx, LaneID{})
+			wg.Go(func() {
+				defer cancel()
+				ok := syncx.Sleep(ctx, grantAfter)
+				leave(ok)
+				if ok {
+					granted.Add(1)
+				}
+			})
+		}
+		for i := range 900 {
+			join(10*time.Second, time.Duration(i)*10*time.Millisecond)
+		}
+		join(6*time.Second, time.Hour)
+		wg.Wait()
+		if got := granted.Load(); got != 900 {
+			t.Errorf("%d of 900 waiters got the lock", got)
+		}
+	})
+}
+
+// An urgent call leaves the queue of a stuck entity, and runs without a ticket.
+func TestQueue_Urgent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		urgent := make(chan struct{})
+		time.AfterFunc(200*time.Millisecond, func() { close(urgent) })
+		stuck := &stream{serve: parallel(time.Hour), count: 200, timeout: 10 * time.Second}
+		s := &stream{call: Call{Urgent: urgent}, serve: parallel(0), count: 1, after: 100 * time.Millisecond, timeout: time.Second}
+		offer(t, ForEntities(5000), stuck, s)
+		s.wantSuccesses(t, 1)
+	})
+}
+
+// Two stalls in short succession do not count as the lane's pace.
+func TestForecast_TwoStalls(t *testing.T) {
+	var f forecast
+	now := time.Now()
+	for _, gap := range []time.Duration{0, 3 * time.Second, time.Millisecond, 3 * time.Second} {
+		now = now.Add(gap)
+		f.succeed(now)
+	}
+	if f.moving != time.Millisecond {
+		t.Errorf("got %v of progress, want 1ms", f.moving)
+	}
+}
+
+// Calls that would all succeed without a queue also succeed with it.
+func TestQueue_LosesNothing(t *testing.T) {
+	const ms = time.Millisecond
+	for name, streams := range map[string]func() *stream{
+		"Burst": func() *stream { return &stream{serve: serial(ms/2, 0), count: 1980, timeout: time.Second} },
+		"GradualBurst": func() *stream {
+			return &stream{serve: serial(ms/2, 0), count: 2800, every: ms / 5, timeout: time.Second}
+		},
+		"DistantBurst": func() *stream { return &stream{serve: parallel(200 * ms), count: 5000, timeout: 500 * ms} },
+		"Failover": func() *stream {
+			return &stream{serve: serial(ms/2, 1500*ms), count: 3000, every: ms, timeout: 2 * time.Second}
+		},
+		"NoDeadline": func() *stream { return &stream{serve: serial(time.Second, 0), count: 1000, every: 100 * ms} },
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			s := streams()
+			offer(t, ForShards("calls"), s)
+			s.wantSuccesses(t, s.count)
+		})
+	}
+}
+
+// An overload spares other lanes, other keys, patient callers and the library's own calls.
+func TestQueue_Bystanders(t *testing.T) {
+	for name, s := range map[string]*stream{
+		"OtherLane":  {call: Call{Lane: LaneID{Group: 2}}, timeout: 2 * time.Millisecond},
+		"OtherKey":   {call: Call{KeyHash: 2}, timeout: time.Second},
+		"Patient":    {timeout: 3 * time.Second},
+		"Background": {background: true, timeout: 2 * time.Millisecond},
+		"LaterStep":  {call: Call{Continues: true}, timeout: 2 * time.Millisecond},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			s.serve, s.count, s.after, s.every = parallel(time.Millisecond), 50, 1500*time.Millisecond, 37*time.Millisecond
+			offer(t, ForShards("calls"), fivefold(0), s)
+			s.wantSuccesses(t, s.count)
+		})
+	}
+}
+
+// A lane that never answers is not overloaded, and leaves room for the others.
+func TestQueue_StuckLane(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stuck := fivefold(time.Hour)
+		other := &stream{call: Call{Lane: LaneID{Group: 2}}, serve: parallel(10 * time.Millisecond), count: 1000, after: time.Second, timeout: 100 * time.Millisecond}
+		offer(t, ForShards("calls"), stuck, other)
+		other.wantSuccesses(t, other.count)
+		if got := stuck.refused.Load(); got > 0 {
+			t.Errorf("%d calls got ErrOverloaded in an outage", got)
+		}
+	})
+}
+
+// Handlers that take long run in any number, even if their lane is busy with fast calls.
+func TestQueue_SlowHandlers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fast := &stream{serve: parallel(3 * time.Millisecond), count: 1000, every: time.Millisecond, timeout: time.Second}
+		slow := &stream{serve: parallel(700 * time.Millisecond), count: 5000, after: 100 * time.Millisecond, timeout: time.Second}
+		offer(t, ForHandlers("calls"), fast, slow)
+		fast.wantSuccesses(t, fast.count)
+		slow.wantSuccesses(t, slow.count)
+	})
+}
+
+// An entity that answers slowly gets no more calls at once, because each of them would slow it further.
+func TestQueue_BusyEntity(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, serve := ForEntities(5000), serial(2*time.Millisecond, 0)
+		var running, excess atomic.Int64
+		s := &stream{count: 2000, every: time.Millisecond, timeout: 10 * time.Second, serve: func(ctx context.Context) bool {
+			defer running.Add(-1)
+			if running.Add(1) > int64(p.calmLimit) {
+				excess.Add(1)
+			}
+			return serve(ctx)
+		}}
+		offer(t, p, s)
+		s.wantSuccesses(t, s.count)
+		if got := excess.Load(); got > 0 {
+			t.Errorf("%d calls began while %d were running", got, p.calmLimit)
+		}
+	})
+}
+
+// Callers that retry at once do not spin, and are no longer refused some time after an overload.
+func TestQueue_Retries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q, s := New(ForShards("calls"), &base.Refusals{}), fivefold(0)
+		var wg sync.WaitGroup
+		began := time.Now()
+		for i := range 400 {
+			wg.Go(func() {
+				// The callers that stay wait for about half of their timeout.
+				for time.Since(began) < 2*time.Second || i < 125 && time.Since(began) < 16*time.Second {
+					s.makeCall(q)
+				}
+			})
+		}
+		time.Sleep(14 * time.Second)
+		before := s.refused.Load()
+		wg.Wait()
+		if after := s.refused.Load(); before == 0 || after != before {
+			t.Errorf("got %d refusals in 14 s and %d later, want some and then none", before, after-before)
+		}
+	})
+}
+
+// The limit grows while more calls take no longer, and shrinks when they only queue up.
+func TestWindow_FollowsDelay(t *testing.T) {
+	p, now := ForShards("calls"), time.Now()
+	w := window{limit: p.minLimit}
+	settle := func(delay func() time.Duration) int {
+		for range 40 {
+			now = now.Add(time.Second)
+			w.round.limited, w.round.peak = true, w.limit
+			w.observe(p, now, delay(), 1)
+		}
+		return w.limit
+	}
+	queueing := func() time.Duration { return time.Duration(w.limit) * 100 * time.Microsecond }
+	if got := settle(queueing); got > 2*p.calmLimit {
+		t.Errorf("got a limit of %d with a busy processor, want at most %d", got, 2*p.calmLimit)
+	}
+	if got := settle(func() time.Duration { return 200 * time.Millisecond }); got != p.maxLimit {
+		t.Errorf("got a limit of %d with distant nodes, want %d", got, p.maxLimit)
+	}
+}

@@ -1,0 +1,82 @@
+package admission
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+)
+
+const (
+	// refusalPause delays a refusal, so that a caller that retries at once does not spin.
+	refusalPause = 20 * time.Millisecond
+	// A pause costs more than the rest of a refusal. Beyond manyPauses at once, only one refusal in
+	// sampledPauses pauses, but for longer.
+	manyPauses, sampledPauses = 64, 32
+	sampledPause              = 80 * time.Millisecond
+)
+
+// Refuse counts a refusal, and returns its error.
+func (q *Queue) Refuse(ctx context.Context) error {
+	q.refusals.Add()
+	q.flood.refused.Add(1)
+	pause := refusalPause
+	if q.pausing.Load() >= manyPauses {
+		if rand.N(sampledPauses) > 0 {
+			return q.errRefused
+		}
+		pause = sampledPause
+	}
+	q.pausing.Add(1)
+	defer q.pausing.Add(-1)
+	time.Sleep(min(pause, max(timeLimitOf(ctx).timeout/2, time.Millisecond)))
+	return q.errRefused
+}
+
+// A refusal is the error of a call that an overload has left no time.
+type refusal struct {
+	op, key string // see Wrap
+	what    string
+	cause   error // of the call's context, or nil if that has not ended
+}
+
+func (r *refusal) Error() string {
+	text := prefix(r.op, r.key) + base.ErrOverloaded.Error() + ": earlier " + r.what + " from this node leave no time before the deadline"
+	if r.cause != nil {
+		text += ": " + r.cause.Error()
+	}
+	return text
+}
+
+func (r *refusal) Is(target error) bool {
+	return target == base.ErrOverloaded || target == base.ErrNoQuorum
+}
+
+func (r *refusal) Unwrap() error { return r.cause }
+
+// IsRefusal reports whether err is a queue's own ErrOverloaded.
+func IsRefusal(err error) bool {
+	_, ok := err.(*refusal)
+	return ok
+}
+
+// Wrap adds a call's operation to its error, and its key unless that is empty. It does not format a
+// refusal yet, because that would cost more than all the rest of the refused call.
+func Wrap(op, key string, err error) error {
+	if r, ok := err.(*refusal); ok {
+		return &refusal{op: op, key: key, what: r.what, cause: r.cause}
+	}
+	return fmt.Errorf("%s%w", prefix(op, key), err)
+}
+
+func prefix(op, key string) string {
+	switch {
+	case op == "":
+		return ""
+	case key == "":
+		return op + ": "
+	}
+	return fmt.Sprintf("%s %q: ", op, key)
+}
