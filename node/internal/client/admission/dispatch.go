@@ -35,6 +35,9 @@ func (q *Queue) hasRoomLocked(l *lane, cost int, now time.Time) bool {
 
 func (q *Queue) markOverdueLocked(l *lane, now time.Time) {
 	for t := l.running.first(); t != nil && now.Sub(t.began) >= q.patience(l, now); t = l.running.first() {
+		if l.answers.queuesUp(t, now, q.policy.patience) {
+			return
+		}
 		t.moveTo(&l.overdue)
 	}
 }

@@ -13,9 +13,6 @@ const (
 	missMemory = 10
 	// overloadWait divides a timeout into the longest wait during an overload.
 	overloadWait = 5
-	// queueingAnswers is the number of late answers in a row after which timeouts are blamed on a queue
-	// in the handler. Long polls time out too, but their answers come at any time.
-	queueingAnswers = 8
 	// hotLead is the lead over all other keys from which a key is hot.
 	hotLead = 8
 )
@@ -42,7 +39,6 @@ type forecast struct {
 
 	timeouts, givenUp failures
 	givenUpAfter      time.Duration // a moving average
-	lateAnswers       int           // in a row, each after more than half of its timeout
 	keys              keyVote
 }
 

@@ -10,6 +10,7 @@ import (
 type lane struct {
 	id LaneID
 	forecast
+	answers answers
 
 	waiting line
 	late    line // waiting calls that let the others pass

@@ -283,6 +283,21 @@ func TestQueue_SlowHandlers(t *testing.T) {
 	})
 }
 
+// A fast handler whose dependency slows down gets as many calls at once as it then needs.
+func TestQueue_HandlerSlowsDown(t *testing.T) {
+	for name, ramp := range map[string]time.Duration{"Suddenly": time.Millisecond, "Gradually": 3 * time.Second} {
+		inBubble(t, name, func(t *testing.T) {
+			from := time.Now().Add(time.Second)
+			s := &stream{count: 16_000, every: 500 * time.Microsecond, timeout: 2 * time.Second, serve: func(ctx context.Context) bool {
+				slowness := min(max(float64(time.Since(from))/float64(ramp), 0.01), 1)
+				return syncx.Sleep(ctx, time.Duration(slowness*float64(500*time.Millisecond)))
+			}}
+			offer(t, ForHandlers("calls"), s)
+			s.wantSuccesses(t, s.count)
+		})
+	}
+}
+
 // An entity that answers slowly gets no more calls at once, because each of them would slow it further.
 func TestQueue_BusyEntity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -44,10 +44,7 @@ func (t *Ticket) leaveLocked(answered bool) {
 	if answered {
 		l.succeed(now)
 		q.flood.succeeded++
-		l.lateAnswers++
-		if now.Sub(t.began) < t.timeout/2 || t.timeLeft(now) < 0 {
-			l.lateAnswers = 0
-		}
+		l.answers.add(t, now, q.policy.patience)
 		if !t.continues {
 			l.finished += int64(t.cost)
 		}
@@ -56,7 +53,7 @@ func (t *Ticket) leaveLocked(answered bool) {
 	} else if t.timeLeft(now) <= 0 {
 		l.strained.record(now, t.timeout)
 		q.window.wasEmpty = false // The next success may show an outage rather than a distance.
-		if l.lateAnswers >= queueingAnswers {
+		if l.answers.late >= queueingAnswers {
 			l.timeouts.add(1)
 		}
 	} else if t.began.IsZero() || t.began.Sub(t.arrived) > now.Sub(t.began) { // The call has mostly waited.
