@@ -46,8 +46,8 @@ type report struct {
 	StartDelay time.Duration `json:"start_delay,omitempty"`
 	// Offers are units for a trial, the best first.
 	Offers []uint64 `json:"offers,omitempty"`
-	// OfferCost ranks the first offer against those of other peers. Release 0.7.0 does not set it.
-	OfferCost int `json:"offer_cost,omitempty"`
+	// OfferCosts ranks the offers against those of other peers. Release 0.7.0 does not set it.
+	OfferCosts map[uint64]int `json:"offer_costs,omitempty"`
 
 	// Suspect means that the node may be broken itself, so that its failures prove nothing.
 	Suspect bool `json:"suspect,omitempty"`
@@ -82,14 +82,14 @@ func (j *judge) report(now time.Time, q question, local keys) report {
 	}
 	r.Suspect = j.unfit || j.phase == comparing || !j.witnessed.IsZero()
 	if q.WantsOffers && j.phase == normal && r.isWitness() {
-		r.Offers, r.OfferCost = offersOf(local)
+		r.Offers, r.OfferCosts = offersOf(local)
 	}
 	return r
 }
 
 // offersOf returns the units in which most keys work. Units with lasting runs make the better trial,
 // because a finished key may not need what is broken. Of those, the smallest costs the least.
-func offersOf(local keys) (offers []uint64, lowestCost int) {
+func offersOf(local keys) ([]uint64, map[uint64]int) {
 	units := map[uint64]keys{}
 	for _, k := range local {
 		units[k.unit] = append(units[k.unit], k)
@@ -102,11 +102,10 @@ func offersOf(local keys) (offers []uint64, lowestCost int) {
 			costs[unit] = len(members) + len(local)
 		}
 	}
-	if len(costs) == 0 {
-		return nil, 0
-	}
-	offers = slices.SortedFunc(maps.Keys(costs), func(a, b uint64) int { return cmp.Or(costs[a]-costs[b], cmp.Compare(a, b)) })
-	return offers[:min(len(offers), maxUnits)], costs[offers[0]]
+	offers := slices.SortedFunc(maps.Keys(costs), func(a, b uint64) int { return cmp.Or(costs[a]-costs[b], cmp.Compare(a, b)) })
+	offers = offers[:min(len(offers), maxUnits)]
+	maps.DeleteFunc(costs, func(unit uint64, _ int) bool { return !slices.Contains(offers, unit) })
+	return offers, costs
 }
 
 // isWitness reports whether the set works on the node. A finished run cannot notice an outage, so it
@@ -177,9 +176,11 @@ func (s survey) startDelay() (longest time.Duration) {
 // offers begins with the cheapest unit. Of equal units it prefers that of the fullest peer, whose loss
 // causes no further move for balance.
 func (s survey) offers() (units []uint64) {
-	order := func(a, b report) int { return cmp.Or(a.OfferCost-b.OfferCost, b.Started-a.Started) }
-	for _, r := range slices.SortedStableFunc(slices.Values(s.reports), order) {
+	costs := map[uint64]int{}
+	for _, r := range slices.SortedStableFunc(slices.Values(s.reports), func(a, b report) int { return b.Started - a.Started }) {
 		units = append(units, r.Offers...)
+		maps.Copy(costs, r.OfferCosts)
 	}
+	slices.SortStableFunc(units, func(a, b uint64) int { return costs[a] - costs[b] })
 	return units
 }
