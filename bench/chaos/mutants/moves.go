@@ -13,7 +13,7 @@ func moveMutants() []mutant {
 		from: "len(w.flights) < before && !m.Reject",
 		to:   "before < 0",
 	}, {
-		name: "lost-entries-fill-the-window", pkg: host + "/raftnet", testPkg: host + "/raftnet", run: "TestWindow", check: "Repeated:",
+		name: "lost-entries-fill-the-window", pkg: host + "/raftnet", testPkg: host + "/raftnet", run: "TestWindow", check: "Repeated",
 		from: "return f.replacedBy(m)",
 		to:   "return false",
 	}, {
