@@ -182,6 +182,7 @@ benchmarks:
 	go build -o .ci/tools/oarlock ./node/cmd/oarlock
 	$(conda) go run ./bench/lock -rounds 1 -runs 1 -oarlock "$$PWD/.ci/tools/oarlock"
 	go -C bench/peers run . -check
+	go -C bench/peers run . -overload -check -run ' 2x'
 	go -C bench/peers run ./backup -rounds 1 -mib 1
 	go -C bench/peers run ./calls -rounds 1 -time 100ms -outage 2s -rate 20
 	go -C bench/peers run ./conditions -grace 1s -time 2s -kill calm
