@@ -94,7 +94,7 @@ func (r route) Enter(string) (router.Admission, bool) {
 		return nil, holds
 	}
 	r.admitted.Add(1)
-	return admission{rig: r.rig}, false
+	return fakeAdmission{rig: r.rig}, false
 }
 
 func (r route) Likely(string) string {
@@ -111,13 +111,13 @@ func (route) Changed() <-chan struct{}         { return nil }
 func (route) Join() (func(), error)            { return func() {}, nil }
 func (route) Life() context.Context            { return context.Background() }
 
-type admission struct {
+type fakeAdmission struct {
 	router.Hold
 	*rig
 }
 
-func (a admission) Check() error                             { return a.lost.Err() }
-func (a admission) Done() <-chan struct{}                    { return a.lost.Done() }
-func (a admission) Lost() context.Context                    { return a.lost }
-func (a admission) Leave()                                   { a.admitted.Add(-1) }
-func (admission) Attach(ctx context.Context) context.Context { return ctx }
+func (a fakeAdmission) Check() error                             { return a.lost.Err() }
+func (a fakeAdmission) Done() <-chan struct{}                    { return a.lost.Done() }
+func (a fakeAdmission) Lost() context.Context                    { return a.lost }
+func (a fakeAdmission) Leave()                                   { a.admitted.Add(-1) }
+func (fakeAdmission) Attach(ctx context.Context) context.Context { return ctx }
