@@ -24,6 +24,7 @@ type flood struct {
 	// closures has the lanes that refuse newcomers without the queue's mutex, on which those would pile up.
 	closures [64]atomic.Pointer[closure]
 	refused  atomic.Int64
+	active   atomic.Bool // timeout is set
 
 	// The queue's mutex guards the fields below.
 	timeout   time.Duration // of the flood's calls, or zero while there is no flood
@@ -53,6 +54,7 @@ func (f *flood) observe(call timeLimit, waiting int, busy bool) {
 	}
 	f.since, f.succeeded = call.arrived, 0
 	f.refused.Store(0)
+	f.active.Store(f.timeout > 0)
 }
 
 // A closure says which newcomers a lane refuses.

@@ -338,6 +338,9 @@ func TestQueue_Retries(t *testing.T) {
 		if after := s.refused.Load(); before == 0 || after != before {
 			t.Errorf("got %d refusals in 14 s and %d later, want some and then none", before, after-before)
 		}
+		if before > 30_000 {
+			t.Errorf("got %d refusals in 14 s, want about 2,000 a second at most", before)
+		}
 	})
 }
 

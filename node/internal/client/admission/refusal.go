@@ -10,20 +10,25 @@ import (
 )
 
 const (
-	// refusalPause delays a refusal, so that a caller that retries at once does not spin.
-	refusalPause = 20 * time.Millisecond
-	// A pause costs more than the rest of a refusal. Beyond manyPauses at once, only one refusal in
-	// sampledPauses pauses, but for longer.
-	manyPauses, sampledPauses = 64, 32
-	sampledPause              = 80 * time.Millisecond
+	// A refusal is delayed, so that callers that retry at once do not spin. The pause grows with their
+	// number, which keeps all of them together near 2,000 attempts a second.
+	refusalPause, pausePerCaller = 20 * time.Millisecond, 500 * time.Microsecond
+	maxPause                     = 300 * time.Millisecond
+	// A pause costs more than the rest of a refusal. Beyond manyPauses at once, or floodPauses in a flood,
+	// only one refusal in sampledPauses pauses, for sampledPause.
+	manyPauses, floodPauses     = 1024, 64
+	sampledPauses, sampledPause = 32, 80 * time.Millisecond
 )
 
-// Refuse counts a refusal, and returns its error.
-func (q *Queue) Refuse(ctx context.Context) error {
+// Refuse counts a refusal in a flood, and returns its error.
+func (q *Queue) Refuse(ctx context.Context) error { return q.refuse(ctx, floodPauses) }
+
+func (q *Queue) refuse(ctx context.Context, maxPausing int32) error {
 	q.refusals.Add()
 	q.flood.refused.Add(1)
-	pause := refusalPause
-	if q.pausing.Load() >= manyPauses {
+	pausing := q.pausing.Load()
+	pause := min(refusalPause+time.Duration(pausing)*pausePerCaller, maxPause)
+	if pausing >= maxPausing {
 		if rand.N(sampledPauses) > 0 {
 			return q.errRefused
 		}

@@ -31,7 +31,7 @@ func (w Waiters) Check(ctx context.Context, lock LaneID, wait time.Duration) err
 		timeout = min(timeout, wait)
 	}
 	if timeout > 0 && w.sheds(lock, timeout) && !callctx.IsBackground(ctx) {
-		return w.queue.Refuse(ctx)
+		return w.queue.refuse(ctx, manyPauses)
 	}
 	return nil
 }
