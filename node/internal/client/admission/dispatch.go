@@ -27,7 +27,7 @@ func (q *Queue) hasRoomLocked(l *lane, cost int, now time.Time) bool {
 		// If the handlers are usually fast, the overdue calls only wait for a processor.
 		usuallyFast := q.window.light.get() > 0 && q.window.light.get() < q.policy.patience/2
 		return !usuallyFast && q.waiting < crowdWaiters && excess <= l.overdue.cost
-	case !l.succeeded: // Nothing says yet that the handler is fast.
+	case !l.moved: // Nothing says yet that the handler is fast.
 		return true
 	}
 	return excess <= overdueCredit*l.overdue.cost
@@ -85,8 +85,12 @@ func (q *Queue) dispatchLocked(l *lane, now time.Time) {
 	}
 }
 
-// dispatchLaterLocked looks at the lane again soon, for the changes that come with time alone.
 func (q *Queue) dispatchLaterLocked(l *lane) {
+	q.revisitLocked(l, func(l *lane) { q.dispatchLocked(l, time.Now()) })
+}
+
+// revisitLocked looks at the lane again soon, for the changes that come with time alone.
+func (q *Queue) revisitLocked(l *lane, visitLocked func(*lane)) {
 	if l.timer != nil {
 		return
 	}
@@ -95,7 +99,7 @@ func (q *Queue) dispatchLaterLocked(l *lane) {
 		defer q.mu.Unlock()
 		l.timer = nil
 		if q.lanes[l.id] == l {
-			q.dispatchLocked(l, time.Now())
+			visitLocked(l)
 		}
 	})
 }

@@ -28,11 +28,11 @@ type progress struct {
 // A forecast estimates the wait in a lane.
 type forecast struct {
 	progress
-	succeeded bool
-	movedAt   time.Time     // of the last success
-	sample    progress      // at the last measurement
-	usualGap  lowest        // how much of a long gap counts as moving
-	unitTime  time.Duration // the wait for each unit of cost ahead, as last measured
+	moved    bool
+	movedAt  time.Time     // of the last progress
+	sample   progress      // at the last measurement
+	usualGap lowest        // how much of a long gap counts as moving
+	unitTime time.Duration // the wait for each unit of cost ahead, as last measured
 
 	strained, overloaded miss
 	refusedAt            time.Time
@@ -42,10 +42,10 @@ type forecast struct {
 	keys              keyVote
 }
 
-// succeed records a success. Two long gaps may be stalls, but further gaps are the lane's pace.
-func (f *forecast) succeed(now time.Time) {
+// move records a sign of progress. Two long gaps may be stalls, but further gaps are the lane's pace.
+func (f *forecast) move(now time.Time) {
 	switch gap := now.Sub(f.movedAt); {
-	case !f.succeeded:
+	case !f.moved:
 	case gap < longGap:
 		f.moving += gap
 		f.usualGap = lowest{max(f.usualGap[0]-gap, 0), max(f.usualGap[1]-gap, 0)}
@@ -53,7 +53,12 @@ func (f *forecast) succeed(now time.Time) {
 		f.moving += min(gap, f.usualGap.get())
 		f.usualGap.add(2 * gap)
 	}
-	f.succeeded, f.movedAt = true, now
+	f.moved, f.movedAt = true, now
+}
+
+// succeed records a success.
+func (f *forecast) succeed(now time.Time) {
+	f.move(now)
 	f.timeouts.add(-1)
 	f.givenUp.add(-1)
 	if f.overloaded.recent(now) {

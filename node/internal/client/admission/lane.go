@@ -19,6 +19,7 @@ type lane struct {
 
 	timer      *time.Timer // set while the lane waits for time to pass
 	contention contention  // only for Updates
+	holder     uint64      // only for Waiters: the token of the last known holder
 }
 
 func (l *lane) cost() int { return l.waiting.cost + l.late.cost + l.running.cost + l.overdue.cost }

@@ -52,11 +52,8 @@ func (q *Queue) Enter(ctx context.Context, c Call) (*Ticket, error) {
 		return nil, q.Refuse(ctx)
 	}
 	t, turn := q.enqueue(c, limit)
-	if t == nil && q.flood.active.Load() {
-		return nil, q.Refuse(ctx)
-	}
 	if t == nil {
-		return nil, q.refuse(ctx, manyPauses)
+		return nil, q.Refuse(ctx)
 	}
 	if turn == nil {
 		return t, nil

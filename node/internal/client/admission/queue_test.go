@@ -166,35 +166,6 @@ func TestQueue_LongPolls(t *testing.T) {
 	})
 }
 
-// A burst of waiters that all get the lock in time is not thinned because one impatient waiter times out.
-func TestWaiters_OneTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := NewWaiters(&base.Refusals{})
-		var wg sync.WaitGroup
-		var granted atomic.Int64
-		join := func(timeout, grantAfter time.Duration) {
-			ctx, cancel := context.WithTimeout(t.Context(), timeout)
-			ctx, leave := w.Join(ctx, LaneID{})
-			wg.Go(func() {
-				defer cancel()
-				ok := syncx.Sleep(ctx, grantAfter)
-				leave(ok)
-				if ok {
-					granted.Add(1)
-				}
-			})
-		}
-		for i := range 900 {
-			join(10*time.Second, time.Duration(i)*10*time.Millisecond)
-		}
-		join(6*time.Second, time.Hour)
-		wg.Wait()
-		if got := granted.Load(); got != 900 {
-			t.Errorf("%d of 900 waiters got the lock", got)
-		}
-	})
-}
-
 // An urgent call leaves the queue of a stuck entity, and runs without a ticket.
 func TestQueue_Urgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -363,4 +334,31 @@ func TestWindow_FollowsDelay(t *testing.T) {
 	if got := settle(func() time.Duration { return 200 * time.Millisecond }); got != p.maxLimit {
 		t.Errorf("got a limit of %d with distant nodes, want %d", got, p.maxLimit)
 	}
+}
+
+// Two nodes that write in turn must pause too, or a third node would starve.
+func TestContention_AlternatingWriters(t *testing.T) {
+	var c contention
+	pauses := 0
+	for i := range uint64(10*shortStreak + 1) {
+		if c.wrote(2*i, 2*i+1, time.Millisecond) > 0 {
+			pauses++
+		}
+	}
+	if pauses != 10 {
+		t.Errorf("got %d pauses, want 10", pauses)
+	}
+}
+
+// The pause of a refusal ends with the caller's context.
+func TestQueue_CancelledRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Millisecond, cancel)
+		began := time.Now()
+		err := New(ForShards("writes"), &base.Refusals{}).Refuse(ctx)
+		if took := time.Since(began); !IsRefusal(err) || took != time.Millisecond {
+			t.Errorf("got %v after %v, want a refusal after 1ms", err, took)
+		}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 const (
@@ -20,15 +21,13 @@ const (
 	sampledPauses, sampledPause = 32, 80 * time.Millisecond
 )
 
-// Refuse counts a refusal in a flood, and returns its error.
-func (q *Queue) Refuse(ctx context.Context) error { return q.refuse(ctx, floodPauses) }
-
-func (q *Queue) refuse(ctx context.Context, maxPausing int32) error {
+// Refuse counts a refusal, and returns its error after a pause.
+func (q *Queue) Refuse(ctx context.Context) error {
 	q.refusals.Add()
 	q.flood.refused.Add(1)
 	pausing := q.pausing.Load()
 	pause := min(refusalPause+time.Duration(pausing)*pausePerCaller, maxPause)
-	if pausing >= maxPausing {
+	if pausing >= manyPauses || pausing >= floodPauses && q.flood.active.Load() {
 		if rand.N(sampledPauses) > 0 {
 			return q.errRefused
 		}
@@ -36,7 +35,7 @@ func (q *Queue) refuse(ctx context.Context, maxPausing int32) error {
 	}
 	q.pausing.Add(1)
 	defer q.pausing.Add(-1)
-	time.Sleep(min(pause, max(timeLimitOf(ctx).timeout/2, time.Millisecond)))
+	syncx.Sleep(ctx, min(pause, max(timeLimitOf(ctx).timeout/2, time.Millisecond)))
 	return q.errRefused
 }
 

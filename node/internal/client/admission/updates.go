@@ -144,7 +144,7 @@ func (c *contention) wrote(old, revision uint64, took time.Duration) (pause time
 	if c.revision == 0 {
 		c.writes = longStreak
 	} else if old != c.revision {
-		c.writes = shortStreak
+		c.writes = min(c.writes, shortStreak)
 	}
 	c.room, c.revision = 0, revision
 	c.fastest = min(cmp.Or(c.fastest, took), took)

@@ -31,7 +31,7 @@ func (w Waiters) Check(ctx context.Context, lock LaneID, wait time.Duration) err
 		timeout = min(timeout, wait)
 	}
 	if timeout > 0 && w.sheds(lock, timeout) && !callctx.IsBackground(ctx) {
-		return w.queue.refuse(ctx, manyPauses)
+		return w.queue.Refuse(ctx)
 	}
 	return nil
 }
@@ -47,8 +47,8 @@ func (w Waiters) sheds(lock LaneID, timeout time.Duration) bool {
 }
 
 // Join records a waiter until leave is called. The returned context ends with ErrOverloaded as its
-// cause if the waiter should withdraw.
-func (w Waiters) Join(ctx context.Context, lock LaneID) (_ context.Context, leave func(granted bool)) {
+// cause if the waiter should withdraw. holder is the token of a current holder, or zero if none is known.
+func (w Waiters) Join(ctx context.Context, lock LaneID, holder uint64) (_ context.Context, leave func(granted bool)) {
 	q, limit := w.queue, timeLimitOf(ctx)
 	if callctx.IsBackground(ctx) {
 		limit.timeout = syncx.Never
@@ -56,9 +56,14 @@ func (w Waiters) Join(ctx context.Context, lock LaneID) (_ context.Context, leav
 	ctx, cancel := context.WithCancelCause(ctx)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	t := q.newTicket(q.laneLocked(lock), 1, limit)
+	l := q.laneLocked(lock)
+	if holder != l.holder { // The queue moves, even if all grants come too late for their callers.
+		l.holder = holder
+		l.move(time.Now())
+	}
+	t := q.newTicket(l, 1, limit)
 	t.wake = func() { cancel(q.errRefused) }
-	t.moveTo(&t.lane.waiting)
+	t.moveTo(&l.waiting)
 	return ctx, func(granted bool) {
 		cancel(nil)
 		w.leave(t, granted)
@@ -83,7 +88,16 @@ func (w Waiters) leave(t *Ticket, granted bool) {
 			w.thinLocked(l, now)
 		}
 	}
-	if !l.hasWaiters() {
+	w.forgetIfCalmLocked(l)
+}
+
+// forgetIfCalmLocked deletes a lane without waiters, once its overload has ended.
+func (w Waiters) forgetIfCalmLocked(l *lane) {
+	switch {
+	case l.hasWaiters():
+	case l.lingers(time.Now()):
+		w.queue.revisitLocked(l, w.forgetIfCalmLocked)
+	default:
 		delete(w.queue.lanes, l.id)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // Reply is an owner's reply to a committed operation.
 type Reply struct {
 	Result  *fsmpb.Result
-	Blocker *wire.LockParty // the blocking holder, for error messages only
+	Blocker *wire.LockParty // the blocking holder, for error messages and admission
 }
 
 // Commit commits op through the shard's owner, local or remote. Retries are safe, because op either

@@ -278,7 +278,7 @@ func (a *acquisition) awaitGrant(ctx context.Context) (result *fsmpb.Result, _ e
 		ctx, cancel = context.WithTimeoutCause(ctx, a.req.Wait, errWaitTimeout)
 		defer cancel()
 	}
-	ctx, leave := a.session.manager.waiters.Join(ctx, a.req.lane())
+	ctx, leave := a.session.manager.waiters.Join(ctx, a.req.lane(), a.blocker.GetToken())
 	defer func() { leave(result != nil && result.GetStatus() == fsmpb.Result_OK) }()
 	a.session.manager.listener.queued.Add(1)
 	defer a.session.manager.listener.queued.Add(-1)

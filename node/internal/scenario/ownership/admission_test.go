@@ -177,7 +177,7 @@ func TestOverload_HotUpdate(t *testing.T) {
 		})
 		o.want(t, 500, 200)
 		for i := range o.byNode {
-			if got := o.byNode[i].Load(); got < o.succeeded.Load()/20 {
+			if got := o.byNode[i].Load(); got < o.succeeded.Load()/10 {
 				t.Errorf("node %d made %d of %d updates", i, got, o.succeeded.Load())
 			}
 			harness.WantStatus(t, "an overloaded node", h.Node(i), "/readyz", 200)

@@ -22,7 +22,7 @@ func (tab *Table) BlockerOfWaiter(q *wire.Await) *wire.LockParty {
 }
 
 // BlockerOf returns the holder that caused a Lock operation to be refused or queued. The result is
-// for error messages only; no decision may depend on it.
+// only a hint for error messages and admission; no grant may depend on it.
 func (tab *Table) BlockerOf(op *fsmpb.Op, res *fsmpb.Result) *wire.LockParty {
 	k := op.GetLock()
 	if k == nil || res.GetStatus() != fsmpb.Result_HELD && res.GetStatus() != fsmpb.Result_QUEUED {
