@@ -124,6 +124,7 @@ func openAs(ctx context.Context, c Config, guest string) (*Node, error) {
 	if !n.diskless() {
 		n.start(n.store.WatchPresence)
 		n.start(func(ctx context.Context) { n.store.WatchLogs(ctx, n.calls.Problems.Changed.Notify) })
+		n.start(n.store.WatchBacklog)
 		n.start(n.store.ReleaseMemory)
 	}
 	if !n.guest() {

@@ -3,7 +3,7 @@
 // moves, log entries while idle, or an unbalanced load. docs/scaling.md explains the results.
 //
 //	go run ./bench/pool
-//	GOMAXPROCS=1 go run ./bench/pool -workers 200 -per-process 25 -diskless -partitions 20000 -shards 16 -run idle,crash,deploy
+//	go run ./bench/pool -workers 200 -per-process 25 -diskless -partitions 20000 -shards 16 -run idle,crash,deploy
 package main
 
 import (

@@ -49,7 +49,7 @@ func TestReplica_BandwidthFor(t *testing.T) {
 	} {
 		var rep Replica
 		rep.lastTimedOut.Store(c.timedOut)
-		if got := rep.bandwidthFor(c.size); got != c.want {
+		if got := rep.bandwidthFor(c.size, commit.LargeBytes); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}
 	}

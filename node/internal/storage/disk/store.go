@@ -32,6 +32,7 @@ type Store struct {
 	volume    atomic.Uint64             // size of the disk in bytes; zero while it is unknown
 	incoming  incomingSnapshots
 	splits    splits
+	backlog   backlog
 
 	metadataDamage atomic.Pointer[[]string]
 }
@@ -75,7 +76,7 @@ func storeOptions(files vfs.FS) *pebble.Options {
 		// The ascending keys of the log and history make tables that hardly overlap. With 500, a
 		// gigabyte of deleted data would remain.
 		L0CompactionFileThreshold: 32,
-		L0StopWritesThreshold:     20,
+		L0StopWritesThreshold:     stopBacklog,
 		// Deleted data takes space until the next flush. Without this delay, that needs a full
 		// memtable of further writes.
 		FlushDelayDeleteRange: time.Minute,
@@ -106,6 +107,7 @@ func (s *Store) Open() error {
 	o := storeOptions(s.Guard.FS(s.rt.Env.FS))
 	defer o.Cache.Unref()
 	o.Logger, o.EventListener = s.Guard, s.Guard.Events()
+	s.backlog.listen(o.EventListener)
 	o.Experimental.SpanPolicyFunc = s.splits.spanOf
 	o.ErrorIfNotExists = s.dir.State().Started
 	db, err := pebble.Open(dir, o)

@@ -1,0 +1,70 @@
+package disk
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+)
+
+// The backlog of compactions is the number of overlapping tables in Pebble's first level.
+const (
+	// Each table beyond calmBacklog adds backlogPause to WritePause, up to maxWritePause.
+	calmBacklog                 = 16
+	backlogPause, maxWritePause = 25 * time.Millisecond, time.Second
+	// At stopBacklog, Pebble blocks all writes until a compaction ends, which costs the node its leases.
+	stopBacklog = 96
+)
+
+// A backlog follows how far compactions have fallen behind the writes.
+type backlog struct {
+	measured atomic.Int32
+	flushes  atomic.Int32  // since the measurement; each may have added a table
+	changed  chan struct{} // signaled only if the backlog may exceed calmBacklog
+}
+
+func (b *backlog) listen(events *pebble.EventListener) {
+	b.changed = make(chan struct{}, 1)
+	notify := func() {
+		if b.measured.Load()+b.flushes.Load() > calmBacklog {
+			syncx.Wake(b.changed)
+		}
+	}
+	events.CompactionEnd = func(pebble.CompactionInfo) { notify() }
+	events.FlushEnd = func(pebble.FlushInfo) {
+		b.flushes.Add(1)
+		notify()
+	}
+}
+
+// WatchBacklog keeps WritePause current, until ctx ends.
+func (s *Store) WatchBacklog(ctx context.Context) {
+	b := &s.backlog
+	for {
+		select {
+		case <-b.changed:
+		case <-ctx.Done():
+			return
+		}
+		wasCalm := s.WritePause() == 0
+		_ = s.Guard.Do(func() error { // The guard reports a failure.
+			flushes := b.flushes.Load()
+			b.measured.Store(s.DB.Metrics().Levels[0].Sublevels)
+			b.flushes.Add(-flushes)
+			return nil
+		})
+		if wasCalm && s.WritePause() > 0 {
+			s.rt.Log.Warn("large writes are slowed down until the store's compactions catch up")
+		}
+	}
+}
+
+// WritePause returns the time by which each large write should delay the following large writes. It is
+// zero while compactions keep up.
+func (s *Store) WritePause() time.Duration {
+	excess := max(s.backlog.measured.Load()-calmBacklog, 0)
+	return min(time.Duration(excess)*backlogPause, maxWritePause)
+}
