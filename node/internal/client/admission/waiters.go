@@ -57,7 +57,7 @@ func (w Waiters) Join(ctx context.Context, lock LaneID, holder uint64) (_ contex
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	l := q.laneLocked(lock)
-	if holder != l.holder { // The queue moves, even if all grants come too late for their callers.
+	if holder > l.holder { // The queue moves, even if all grants come too late for their callers.
 		l.holder = holder
 		l.move(time.Now())
 	}

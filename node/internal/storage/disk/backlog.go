@@ -28,8 +28,9 @@ type backlog struct {
 
 func (b *backlog) listen(events *pebble.EventListener) {
 	b.changed = make(chan struct{}, 1)
+	b.flushes.Store(calmBacklog) // The last process may have left a backlog, so the first flush is measured.
 	notify := func() {
-		if b.measured.Load()+b.flushes.Load() > calmBacklog {
+		if b.flushes.Load()+b.measured.Load() > calmBacklog { // measure writes them in the other order.
 			syncx.Wake(b.changed)
 		}
 	}
@@ -40,20 +41,23 @@ func (b *backlog) listen(events *pebble.EventListener) {
 	}
 }
 
+func (b *backlog) measure(db *pebble.DB) {
+	flushes := b.flushes.Load()
+	b.measured.Store(db.Metrics().Levels[0].Sublevels)
+	b.flushes.Add(-flushes)
+}
+
 // WatchBacklog keeps WritePause current, until ctx ends.
 func (s *Store) WatchBacklog(ctx context.Context) {
-	b := &s.backlog
 	for {
 		select {
-		case <-b.changed:
+		case <-s.backlog.changed:
 		case <-ctx.Done():
 			return
 		}
 		wasCalm := s.WritePause() == 0
 		_ = s.Guard.Do(func() error { // The guard reports a failure.
-			flushes := b.flushes.Load()
-			b.measured.Store(s.DB.Metrics().Levels[0].Sublevels)
-			b.flushes.Add(-flushes)
+			s.backlog.measure(s.DB)
 			return nil
 		})
 		if wasCalm && s.WritePause() > 0 {
