@@ -116,6 +116,8 @@ func (fc *framedConn) writeLoop(onTick func()) {
 func (fc *framedConn) nextPing() *message {
 	if !fc.patient.Load() && fc.opts.Patient != nil && fc.opts.Patient() {
 		fc.patient.Store(true)
+		// The read in progress still has the shorter deadline. That read also reports any error.
+		_ = fc.nc.SetReadDeadline(time.Now().Add(patience*fc.opts.Dead + fc.opts.Slack()))
 		return &message{kind: kindPing, body: []byte(patientPing)}
 	}
 	return &message{kind: kindPing}

@@ -38,3 +38,19 @@ func TestFramedConn_Patient(t *testing.T) {
 		}
 	})
 }
+
+// Patience also covers a silence that began before the connection's first ping.
+func TestFramedConn_PatientFromTheStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := net.Pipe()
+		defer b.Close()
+		fc := newFramedConn(a, new((&Options{Patient: func() bool { return true }}).withDefaults()))
+		began := time.Now()
+		go fc.writeLoop(func() {})
+		_, _, err := fc.read(nil)
+		fc.close(err)
+		if took := time.Since(began); !errors.Is(err, errDead) || took < 9*time.Second || took > 11*time.Second {
+			t.Errorf("got %v after %v, want a broken connection after 9 to 11 s", err, took)
+		}
+	})
+}
