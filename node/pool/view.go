@@ -19,8 +19,9 @@ import (
 // A view is the decoded content of a pool's records at one revision. A published view is immutable.
 type view struct {
 	definition
-	revision node.Revision
-	workers  map[string]registration // by node UUID
+	revision  node.Revision
+	workers   map[string]registration // by node UUID
+	workerIDs []string                // the sorted keys of workers
 	// listedDefinition is the definition's record in the listing with which the view began.
 	listedDefinition node.Record
 
@@ -188,7 +189,9 @@ func (p *Pool) awaitViewThat(ctx context.Context, matches func(*view) bool) bool
 // clone returns a copy that can be changed. The table is shared, because a step replaces it.
 func (v *view) clone() *view {
 	c := *v
-	c.workers, c.steps = maps.Clone(v.workers), slices.Clone(v.steps)
+	c.workers = maps.Clone(v.workers)
+	c.workerIDs = slices.Clone(v.workerIDs)
+	c.steps = slices.Clone(v.steps)
 	return &c
 }
 
@@ -210,9 +213,9 @@ func (v *view) put(key string, value []byte) error {
 	}
 	if id, ok := strings.CutPrefix(key, workerPrefix); ok {
 		var r registration
-		delete(v.workers, id)
+		v.removeWorker(id)
 		if id != "" && json.Unmarshal(value, &r) == nil {
-			v.workers[id] = r
+			v.addWorker(id, r)
 		}
 	} else if number, ok := stepNumber(key); ok && number > v.lastStep() {
 		v.unreadable = v.applyStep(number, value)
@@ -223,9 +226,22 @@ func (v *view) put(key string, value []byte) error {
 
 func (v *view) delete(key string) {
 	if id, ok := strings.CutPrefix(key, workerPrefix); ok {
-		delete(v.workers, id)
+		v.removeWorker(id)
 	} else if number, ok := stepNumber(key); ok {
 		v.steps = slices.DeleteFunc(v.steps, func(n uint64) bool { return n == number })
+	}
+}
+
+func (v *view) addWorker(id string, r registration) {
+	v.workers[id] = r
+	at, _ := slices.BinarySearch(v.workerIDs, id)
+	v.workerIDs = slices.Insert(v.workerIDs, at, id)
+}
+
+func (v *view) removeWorker(id string) {
+	delete(v.workers, id)
+	if at, found := slices.BinarySearch(v.workerIDs, id); found {
+		v.workerIDs = slices.Delete(v.workerIDs, at, at+1)
 	}
 }
 

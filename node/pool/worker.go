@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -93,7 +91,7 @@ func (w *worker) start() error {
 }
 
 func (w *worker) run(ctx context.Context) {
-	defer bridge.Of(w.n).Pace.JoinPool(w.name, func() []string { return slices.Collect(maps.Keys(w.view.Load().workers)) })()
+	defer bridge.Of(w.n).Pace.JoinPool(w.name, func() []string { return w.view.Load().workerIDs })()
 	defer bridge.Of(w.n).Work.Attach(work.Pool(w.name), &work.Placement{Share: w.share, Changed: w.member.Refresh})()
 
 	// A worker that is leaving stays registered, and may plan, until its partitions are released.

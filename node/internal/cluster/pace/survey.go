@@ -2,6 +2,7 @@ package pace
 
 import (
 	"context"
+	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -35,7 +36,7 @@ func (m *Monitor) survey(ctx context.Context, now time.Time) (c timing.Condition
 		return now.Sub(l.used) > timing.Memory
 	})
 	timed := 0
-	for _, id := range m.following(slices.Concat(groups...)) {
+	for id := range m.following(union(groups)) {
 		l := m.linkLocked(id, now)
 		l.timed = timed < maxTimed
 		if l.present(now) {
@@ -69,7 +70,7 @@ func (m *Monitor) calm() timing.Conditions {
 	return timing.Conditions{Slowdown: m.peers.Gossip.Slowdown(), VotersRenew: format == 0 || format >= base.PromiseFormat}
 }
 
-// members returns the UUIDs of the members that match.
+// members returns the sorted UUIDs of the members that match.
 func (m *Monitor) members(match func(membership.Member) bool) (ids []string) {
 	m.peers.Gossip.Select(func(p membership.Member) bool {
 		if match(p) {
@@ -77,17 +78,28 @@ func (m *Monitor) members(match func(membership.Member) bool) (ids []string) {
 		}
 		return false // Only the ID is needed.
 	})
+	slices.Sort(ids)
 	return ids
 }
 
-// following returns the other nodes, beginning with those that follow this node in the order of
-// UUIDs. That spreads the pings of many nodes. It reorders nodes.
-func (m *Monitor) following(nodes []string) []string {
-	nodes = slices.DeleteFunc(nodes, func(id string) bool { return id == m.self })
+// union returns the sorted nodes of all groups.
+func union(groups [][]string) []string {
+	nodes := slices.Concat(groups...)
 	slices.Sort(nodes)
-	nodes = slices.Compact(nodes)
-	i, _ := slices.BinarySearch(nodes, m.self)
-	return slices.Concat(nodes[i:], nodes[:i])
+	return slices.Compact(nodes)
+}
+
+// following yields the other nodes, beginning with those that follow this node in the order of
+// UUIDs. That spreads the pings of many nodes.
+func (m *Monitor) following(sorted []string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		start, _ := slices.BinarySearch(sorted, m.self)
+		for i := range sorted {
+			if id := sorted[(start+i)%len(sorted)]; id != m.self && !yield(id) {
+				return
+			}
+		}
+	}
 }
 
 // linkLocked returns the link to a node, after updating it from gossip.
@@ -117,7 +129,7 @@ func (m *Monitor) sampleWorkersLocked(ctx context.Context, now time.Time) (sampl
 	alone := len(m.pools) > 0
 	sample := func(workers []string) {
 		nodes := []string{m.self}
-		for _, id := range m.following(workers) {
+		for id := range m.following(workers) {
 			alone = false
 			l := m.linkLocked(id, now)
 			if l.client {
