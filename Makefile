@@ -55,7 +55,7 @@ chaos-short: ## the fault lab for 30 s
 chaos-lasting: $(LASTING:%=chaos-lasting-%) ## each lasting fault, 4 to 6 minutes each; -j runs several
 
 chaos-lasting-%:
-	$(GO) run ./bench/chaos -lasting $* -nodes 3 -shards 16 -load 0.2 -snapshot-entries 0 -time 100s
+	$(GO) run ./bench/chaos -lasting $* -nodes 3 -shards 16 -load 0.2 -snapshot-entries 0 -time 100s $(SEED:%=-seed %)
 
 mutants: ## breaks one safety rule at a time and expects the fault lab to notice, about 15 minutes
 	$(GO) run ./bench/chaos/mutants
