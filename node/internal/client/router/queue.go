@@ -3,6 +3,7 @@ package router
 import (
 	"github.com/oarlock/oarlock/node/internal/client/retry"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
+	"github.com/oarlock/oarlock/node/internal/shard/commit"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -23,7 +24,7 @@ const (
 
 func kindOf(q *wire.OwnerRequest) requestKind {
 	switch {
-	case isRelease(q.GetOp()):
+	case commit.IsRelease(q.GetOp()):
 		return kindRelease
 	case q.GetOp() != nil:
 		return kindWrite

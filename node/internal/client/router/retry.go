@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
+	"github.com/oarlock/oarlock/node/internal/shard/commit"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -38,7 +38,7 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 	if peer.IsLongPoll(q) {
 		limit = r.rt.Allow(2 * base.LongPoll)
 	}
-	if isRelease(q.GetOp()) {
+	if commit.IsRelease(q.GetOp()) {
 		r.releasing.Add(1)
 		defer r.releasing.Add(-1)
 	}
@@ -155,7 +155,7 @@ func (r *Router) followHint(node, hint string) bool {
 // request has been failing for longer than an ordinary failover takes.
 func (r *Router) maxBackoff(q *wire.OwnerRequest, since time.Duration) time.Duration {
 	switch {
-	case isRelease(q.GetOp()):
+	case commit.IsRelease(q.GetOp()):
 		// Retry releases quickly while there are few. They should arrive before a new owner expires
 		// their sessions, which would treat the grants as those of a dead holder.
 		return base.MaxPause + min(time.Duration(r.releasing.Load())*time.Millisecond, max(since-5*time.Second, 0)/20, 20*base.MaxPause)
@@ -163,16 +163,6 @@ func (r *Router) maxBackoff(q *wire.OwnerRequest, since time.Duration) time.Dura
 		return base.MaxPause + min(max(since-5*time.Second, 0)/20, 20*base.MaxPause)
 	}
 	return base.MaxPause
-}
-
-// isRelease reports whether op releases something that this node holds, or records the work done
-// under it.
-func isRelease(op *fsmpb.Op) bool {
-	switch op.GetKind().(type) {
-	case *fsmpb.Op_Unlock, *fsmpb.Op_CancelLock, *fsmpb.Op_EndSessions, *fsmpb.Op_JobDone:
-		return true
-	}
-	return false
 }
 
 // callerGaveUp reports whether a request went unanswered because the caller cancelled or its long

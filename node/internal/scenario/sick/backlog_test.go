@@ -3,12 +3,15 @@
 package sick_test
 
 import (
+	"context"
 	"crypto/rand"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
@@ -56,6 +59,7 @@ func TestDisk_CompactionBacklog(t *testing.T) {
 		if slowest < calm || slowest > 3*time.Second {
 			t.Errorf("the slowest round of large writes took %v, want a gradual slowdown", slowest)
 		}
+		wantPromptReleases(t, n, shards, value)
 		time.Sleep(3 * time.Minute)
 		if took := writeLarge(); took >= calm {
 			t.Errorf("after the compactions, a round took %v", took)
@@ -64,4 +68,33 @@ func TestDisk_CompactionBacklog(t *testing.T) {
 			t.Errorf("%d leases expired", lapsed)
 		}
 	})
+}
+
+// wantPromptReleases checks that releases and a job's result pass a slowed write to their shard.
+func wantPromptReleases(t *testing.T, n *node.Node, shards int, large []byte) {
+	s := n.ShardAt(shards)
+	lock := harness.MustLock(t, s, "shared session")
+	dedicated, err := s.Lock(t.Context(), "own session", &node.LockOptions{TTL: time.Minute})
+	harness.WantErr(t, "the lock with a TTL", err, nil)
+	var writers sync.WaitGroup
+	var began time.Time
+	_, err = s.RunOnce(t.Context(), "job", nil, func(context.Context, *node.Run) ([]byte, error) {
+		for shard := 1; shard <= shards; shard++ {
+			writers.Go(func() { // stops after its write
+				_, err := n.ShardAt(shard).Put(t.Context(), "large", large, nil)
+				harness.WantErr(t, "a slowed write", err, nil)
+			})
+			time.Sleep(time.Millisecond)
+		}
+		began = time.Now()
+		return nil, nil
+	})
+	harness.WantErr(t, "the job", err, nil)
+	harness.WantErr(t, "Unlock", lock.Unlock(t.Context()), nil)
+	harness.WantErr(t, "Unlock with a TTL", dedicated.Unlock(t.Context()), nil)
+	released := time.Since(began)
+	writers.Wait()
+	if written := time.Since(began); released >= written/4 {
+		t.Errorf("the releases took %v, and the slowed writes %v", released, written)
+	}
 }
