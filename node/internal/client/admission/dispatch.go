@@ -27,7 +27,7 @@ func (q *Queue) hasRoomLocked(l *lane, cost int, now time.Time) bool {
 		// If the handlers are usually fast, the overdue calls only wait for a processor.
 		usuallyFast := q.window.light.get() > 0 && q.window.light.get() < q.policy.patience/2
 		return !usuallyFast && q.waiting < crowdWaiters && excess <= l.overdue.cost
-	case !l.moved: // Nothing says yet that the handler is fast.
+	case l.movedAt.IsZero(): // Nothing says yet that the handler is fast.
 		return true
 	}
 	return excess <= overdueCredit*l.overdue.cost
@@ -64,7 +64,7 @@ func (q *Queue) dispatchLocked(l *lane, now time.Time) {
 		if !q.hasRoomLocked(l, t.cost, now) {
 			q.window.round.limited = true
 			if q.policy.patience > 0 {
-				q.dispatchLaterLocked(l)
+				q.revisitLocked(l, (*Queue).dispatchLocked)
 			}
 			return
 		}
@@ -73,7 +73,7 @@ func (q *Queue) dispatchLocked(l *lane, now time.Time) {
 		t.wake()
 	}
 	if l.lingers(now) {
-		q.dispatchLaterLocked(l)
+		q.revisitLocked(l, (*Queue).dispatchLocked)
 		return
 	}
 	l.overloaded = miss{}
@@ -85,12 +85,8 @@ func (q *Queue) dispatchLocked(l *lane, now time.Time) {
 	}
 }
 
-func (q *Queue) dispatchLaterLocked(l *lane) {
-	q.revisitLocked(l, func(l *lane) { q.dispatchLocked(l, time.Now()) })
-}
-
 // revisitLocked looks at the lane again soon, for the changes that come with time alone.
-func (q *Queue) revisitLocked(l *lane, visitLocked func(*lane)) {
+func (q *Queue) revisitLocked(l *lane, visitLocked func(*Queue, *lane, time.Time)) {
 	if l.timer != nil {
 		return
 	}
@@ -99,7 +95,7 @@ func (q *Queue) revisitLocked(l *lane, visitLocked func(*lane)) {
 		defer q.mu.Unlock()
 		l.timer = nil
 		if q.lanes[l.id] == l {
-			visitLocked(l)
+			visitLocked(q, l, time.Now())
 		}
 	})
 }

@@ -28,7 +28,6 @@ type progress struct {
 // A forecast estimates the wait in a lane.
 type forecast struct {
 	progress
-	moved    bool
 	movedAt  time.Time     // of the last progress
 	sample   progress      // at the last measurement
 	usualGap lowest        // how much of a long gap counts as moving
@@ -45,7 +44,7 @@ type forecast struct {
 // move records a sign of progress. Two long gaps may be stalls, but further gaps are the lane's pace.
 func (f *forecast) move(now time.Time) {
 	switch gap := now.Sub(f.movedAt); {
-	case !f.moved:
+	case f.movedAt.IsZero():
 	case gap < longGap:
 		f.moving += gap
 		f.usualGap = lowest{max(f.usualGap[0]-gap, 0), max(f.usualGap[1]-gap, 0)}
@@ -53,7 +52,7 @@ func (f *forecast) move(now time.Time) {
 		f.moving += min(gap, f.usualGap.get())
 		f.usualGap.add(2 * gap)
 	}
-	f.moved, f.movedAt = true, now
+	f.movedAt = now
 }
 
 // succeed records a success.

@@ -70,6 +70,16 @@ func (w Waiters) Join(ctx context.Context, lock LaneID, holder uint64) (_ contex
 	}
 }
 
+// Wasted records that the lock was granted to a waiter that had given up. The queue thus moves, even if
+// the holder that Join is told of keeps its share of the lock.
+func (w Waiters) Wasted(lock LaneID) {
+	w.queue.mu.Lock()
+	defer w.queue.mu.Unlock()
+	if l := w.queue.lanes[lock]; l != nil {
+		l.move(time.Now())
+	}
+}
+
 func (w Waiters) leave(t *Ticket, granted bool) {
 	w.queue.mu.Lock()
 	defer w.queue.mu.Unlock()
@@ -88,17 +98,17 @@ func (w Waiters) leave(t *Ticket, granted bool) {
 			w.thinLocked(l, now)
 		}
 	}
-	w.forgetIfCalmLocked(l)
+	w.queue.forgetIfCalmLocked(l, now)
 }
 
 // forgetIfCalmLocked deletes a lane without waiters, once its overload has ended.
-func (w Waiters) forgetIfCalmLocked(l *lane) {
+func (q *Queue) forgetIfCalmLocked(l *lane, now time.Time) {
 	switch {
 	case l.hasWaiters():
-	case l.lingers(time.Now()):
-		w.queue.revisitLocked(l, w.forgetIfCalmLocked)
+	case l.lingers(now):
+		q.revisitLocked(l, (*Queue).forgetIfCalmLocked)
 	default:
-		delete(w.queue.lanes, l.id)
+		delete(q.lanes, l.id)
 	}
 }
 

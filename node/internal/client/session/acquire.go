@@ -332,6 +332,7 @@ func (a *acquisition) undo() <-chan struct{} {
 	done := make(chan struct{})
 	// Copy the fields, so that the acquisition can stay on its caller's stack.
 	x, seq, own := a.session, a.seq, a.dedicatedSession
+	lane := a.req.lane()
 	x.manager.releaseInBackground(func(ctx context.Context) {
 		defer close(done)
 		if own {
@@ -342,6 +343,9 @@ func (a *acquisition) undo() <-chan struct{} {
 			res, err := x.call(ctx, "cancel lock", nil, &fsmpb.Op{Kind: &fsmpb.Op_CancelLock{CancelLock: &fsmpb.CancelLock{Seq: seq}}})
 			if err != nil {
 				return
+			}
+			if res.GetStatus() == fsmpb.Result_RELEASED {
+				x.manager.waiters.Wasted(lane)
 			}
 			// INVALID means that too many operations are unacknowledged; retry then.
 			if res.GetStatus() != fsmpb.Result_INVALID {

@@ -159,6 +159,20 @@ func TestOverload_KeepsGoodput(t *testing.T) {
 	}
 }
 
+// A semaphore is protected although its oldest holder never changes. After the first timeouts, all grants
+// would come too late for their waiters.
+func TestOverload_SemaphoreWithLastingHolder(t *testing.T) {
+	withCapacity(t, 100*time.Microsecond, func(t *testing.T, h *harness.Gated) {
+		s := h.Node(0).ShardAt(1)
+		_, err := s.Semaphore(t.Context(), "s", 2, nil)
+		harness.WantErr(t, "the lasting permit", err, nil)
+		brief, err := s.Semaphore(t.Context(), "s", 2, nil)
+		harness.WantErr(t, "the other permit", err, nil)
+		time.AfterFunc(1200*time.Millisecond, func() { _ = brief.Release(t.Context()) })
+		offer(h, 3, 5000, time.Millisecond, takeOneOfTwoPermits).want(t, 300, 0)
+	})
+}
+
 // Of a burst of large values, only a few at a time are copied and sent.
 func TestOverload_LargeBurst(t *testing.T) {
 	withCapacity(t, 40*time.Microsecond, func(t *testing.T, h *harness.Gated) {
