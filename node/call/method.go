@@ -128,11 +128,18 @@ func (m Method[Req, Resp]) adapt(t *call.Target, fn func(context.Context, string
 // On the owner, the handler runs in the caller's goroutine. Call then returns only when the handler
 // does, even after ctx has ended.
 func (m Method[Req, Resp]) Call(ctx context.Context, target Target, key string, request Req) (result Resp, err error) {
-	var q call.Request
 	t, err := resolve(target, m.Name)
-	if err == nil {
-		q, err = m.newRequest(ctx, key, request)
+	if err != nil {
+		return result, fmt.Errorf("call %.100q: %w", m.Name, err)
 	}
+	if err := t.RefuseInFlood(ctx, m.Name, key); err != nil {
+		return result, err
+	}
+	return m.call(ctx, t, key, request)
+}
+
+func (m *Method[Req, Resp]) call(ctx context.Context, t *call.Target, key string, request Req) (result Resp, _ error) {
+	q, err := m.newRequest(ctx, key, request)
 	if err != nil {
 		return result, fmt.Errorf("call %.100q: %w", m.Name, err)
 	}

@@ -6,7 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
-	"net/http/httptest"
+	"net/url"
 	"strconv"
 	"time"
 
@@ -202,14 +202,17 @@ func routedRequests(work time.Duration) preparation {
 		m.node.ConfigureServer(server)
 		context.AfterFunc(ctx, func() { server.Close() })
 		m.serving.Go(func() { _ = server.Serve(m.node.ForwardListener()) }) // Stops with ctx.
-		return func(ctx context.Context) error {
-			request, err := http.NewRequestWithContext(ctx, http.MethodGet, "/"+randomKey(1000), http.NoBody)
-			if err != nil {
-				return err
+		requests := make([]http.Request, 1000)
+		for i := range requests {
+			requests[i] = http.Request{
+				Method: http.MethodGet, URL: &url.URL{Path: "/" + strconv.Itoa(i)}, Header: http.Header{}, Body: http.NoBody,
+				Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
 			}
-			response := httptest.NewRecorder()
-			relay.ServeHTTP(response, request)
-			switch response.Code {
+		}
+		return func(ctx context.Context) error {
+			response := &statusWriter{header: http.Header{}, status: http.StatusOK}
+			relay.ServeHTTP(response, requests[rand.N(len(requests))].WithContext(ctx))
+			switch response.status {
 			case http.StatusOK:
 				return nil
 			case http.StatusServiceUnavailable:
@@ -217,7 +220,17 @@ func routedRequests(work time.Duration) preparation {
 			case http.StatusBadGateway:
 				return node.ErrUnknown
 			}
-			return fmt.Errorf("status %d", response.Code)
+			return fmt.Errorf("status %d", response.status)
 		}, nil
 	}
 }
+
+// A statusWriter discards a response except for its status. A recorder would cost more than a refusal.
+type statusWriter struct {
+	header http.Header
+	status int
+}
+
+func (w *statusWriter) Header() http.Header         { return w.header }
+func (w *statusWriter) WriteHeader(status int)      { w.status = status }
+func (w *statusWriter) Write(b []byte) (int, error) { return len(b), nil }

@@ -44,10 +44,7 @@ func (q *Queue) Enter(ctx context.Context, c Call) (*Ticket, error) {
 	if callctx.IsBackground(ctx) {
 		return nil, nil
 	}
-	limit := timeLimitOf(ctx)
-	if c.MaxWait > 0 {
-		limit.timeout = min(limit.timeout, c.MaxWait)
-	}
+	limit := c.timeLimit(ctx)
 	if q.flood.closureOf(c.Lane).Load().refuses(c, limit) {
 		return nil, q.Refuse(ctx)
 	}
@@ -77,11 +74,14 @@ func (q *Queue) Crowded() bool {
 	return q.scheduler.late.Load() != nil && q.scheduler.busy(time.Now())
 }
 
+// MayFlood is a cheap test that is true at least while Floods can be.
+func (q *Queue) MayFlood() bool { return q.flood.active.Load() }
+
 // Floods reports whether a flood would make Enter refuse the call. The caller can then use Refuse
 // instead, before it has spent anything on the call.
 func (q *Queue) Floods(ctx context.Context, c Call) bool {
 	closure := q.flood.closureOf(c.Lane).Load()
-	return closure != nil && closure.refuses(c, timeLimitOf(ctx)) && !callctx.IsBackground(ctx)
+	return closure != nil && closure.refuses(c, c.timeLimit(ctx)) && !callctx.IsBackground(ctx)
 }
 
 // enqueue returns nil if the call is refused. If the call must wait, the channel is closed at its turn.

@@ -107,6 +107,14 @@ func timeLimitOf(ctx context.Context) timeLimit {
 	return timeLimit{now, syncx.Never}
 }
 
+func (c Call) timeLimit(ctx context.Context) timeLimit {
+	limit := timeLimitOf(ctx)
+	if c.MaxWait > 0 {
+		limit.timeout = min(limit.timeout, c.MaxWait)
+	}
+	return limit
+}
+
 func (l timeLimit) timeLeft(now time.Time) time.Duration {
 	return l.timeout - max(now.Sub(l.arrived), 0)
 }

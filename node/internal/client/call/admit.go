@@ -40,6 +40,22 @@ func (t *Target) Admit(ctx context.Context, queue *admission.Queue, c admission.
 	return nil, t.gaveUp(ctx, base.ErrNoQuorum, nil)
 }
 
+// RefuseInFlood returns the error of a call that a flood would make Call refuse, or nil. Encoding the
+// request would cost more than the refusal.
+func (t *Target) RefuseInFlood(ctx context.Context, method, key string) error {
+	queue := t.service.queue
+	if !queue.MayFlood() || !queue.Floods(ctx, t.AdmissionOf(Request{Method: method, Key: key})) {
+		return nil
+	}
+	if outer, _ := ctx.Value(enclosingKey{}).(enclosing); outer.isCall || t.Observers().Tracing() {
+		return nil
+	}
+	span := t.Observe(ctx, method, key)
+	err := admission.Wrap(method, key, queue.Refuse(ctx))
+	span.End(&err)
+	return err
+}
+
 // Reserve counts a request toward the node's fixed limits until Release, while it waits in Admit.
 func (t *Target) Reserve(q Request) error { return t.service.admit(q) }
 

@@ -123,7 +123,7 @@ func (f *Handler) dispatch(w http.ResponseWriter, r *http.Request, began time.Ti
 
 // start serves a request that no other node has forwarded.
 func (f *Handler) start(w http.ResponseWriter, r *http.Request, began time.Time) {
-	if route := f.route(w, r, ""); route != nil {
+	if route := f.route(w, r, ""); route != nil && !f.refuseInFlood(w, r, route, began) {
 		f.deliver(w, withServerLength(legacy.WithoutInternalHeaders(r)), route, began)
 	}
 }

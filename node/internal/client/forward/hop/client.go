@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"sync"
 	"time"
@@ -20,8 +21,15 @@ const UnavailableText = "no owner was reached; nothing was done"
 
 // RespondUnavailable responds that the request did not run and may be sent again.
 func RespondUnavailable(w http.ResponseWriter) {
-	w.Header().Set("Retry-After", "1")
-	http.Error(w, UnavailableText, http.StatusServiceUnavailable)
+	// This is http.Error with fewer allocations, because an overloaded node does little else.
+	values := []string{"1", "text/plain; charset=utf-8", "nosniff"}
+	h := w.Header()
+	delete(h, "Content-Length")
+	h["Retry-After"] = values[0:1:1]
+	h["Content-Type"] = values[1:2:2]
+	h["X-Content-Type-Options"] = values[2:3:3]
+	w.WriteHeader(http.StatusServiceUnavailable)
+	_, _ = io.WriteString(w, UnavailableText+"\n")
 }
 
 // RespondInvalid responds that no node can run the request.
