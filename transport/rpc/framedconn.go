@@ -170,6 +170,9 @@ func (r *idleTimeoutReader) Read(b []byte) (int, error) {
 			return 0, err
 		}
 		r.extendedAt = now
+		if r.patient != nil && r.patient.Load() { // That deadline may have replaced the writer's longer one.
+			return r.Read(b)
+		}
 	}
 	return r.nc.Read(b)
 }

@@ -74,8 +74,8 @@ func (q *Queue) Crowded() bool {
 	return q.scheduler.late.Load() != nil && q.scheduler.busy(time.Now())
 }
 
-// MayFlood is a cheap test that is true at least while Floods can be.
-func (q *Queue) MayFlood() bool { return q.flood.active.Load() }
+// CrowdedByFlood is Crowded during a flood. Floods then applies to local and remote handlers alike.
+func (q *Queue) CrowdedByFlood() bool { return q.flood.active.Load() && q.Crowded() }
 
 // Floods reports whether a flood would make Enter refuse the call. The caller can then use Refuse
 // instead, before it has spent anything on the call.

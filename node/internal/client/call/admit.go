@@ -44,10 +44,13 @@ func (t *Target) Admit(ctx context.Context, queue *admission.Queue, c admission.
 // request would cost more than the refusal.
 func (t *Target) RefuseInFlood(ctx context.Context, method, key string) error {
 	queue := t.service.queue
-	if !queue.MayFlood() || !queue.Floods(ctx, t.AdmissionOf(Request{Method: method, Key: key})) {
+	if !queue.CrowdedByFlood() || !queue.Floods(ctx, t.AdmissionOf(Request{Method: method, Key: key})) {
 		return nil
 	}
 	if outer, _ := ctx.Value(enclosingKey{}).(enclosing); outer.isCall || t.Observers().Tracing() {
+		return nil
+	}
+	if t.closed() != nil || ctx.Err() != nil || len(key) > MaxKey { // These have errors of their own.
 		return nil
 	}
 	span := t.Observe(ctx, method, key)

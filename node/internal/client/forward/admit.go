@@ -22,11 +22,11 @@ func admissionOf(route *hop.Route, maxWait time.Duration) admission.Call {
 // refuseInFlood refuses a request before its search begins, which would double the cost of the refusal. It
 // reports whether it has responded.
 func (f *Handler) refuseInFlood(w http.ResponseWriter, r *http.Request, route *hop.Route, began time.Time) bool {
-	if !f.queue.MayFlood() || !f.queue.Floods(r.Context(), admissionOf(route, f.rt.Timing().Request)) {
+	if !f.queue.CrowdedByFlood() || !f.queue.Floods(r.Context(), admissionOf(route, f.rt.Timing().Request)) {
 		return false
 	}
 	_ = f.queue.Refuse(r.Context()) // The response is the same for every cause.
-	f.observe(hop.Unavailable, began)
+	f.observe(outcomeFor(r, hop.Unavailable), began)
 	hop.RespondUnavailable(w)
 	return true
 }

@@ -15,11 +15,7 @@ import (
 
 // conclude ends a request that has not run on this node.
 func (s *search) conclude(result hop.Result, began time.Time) {
-	if result.Outcome != hop.Answered && errors.Is(s.r.Context().Err(), context.Canceled) {
-		s.observe(hop.Canceled, began)
-	} else {
-		s.observe(result.Outcome, began)
-	}
+	s.observe(outcomeFor(s.r, result.Outcome), began)
 	s.upload.CloseConnIfUnread(s.w, s.r)
 	s.upload.Abandon(s.r.Context(), s.w, s.rt.AttemptTimeout())
 	if result.Abort {
@@ -35,6 +31,14 @@ func (s *search) conclude(result hop.Result, began time.Time) {
 	case result.Outcome == hop.Unknown, result.Abort:
 		http.Error(s.w, "the owner gave no answer; the request may have run", http.StatusBadGateway)
 	}
+}
+
+// outcomeFor returns what observers see. A failure counts as a cancellation if the client has left.
+func outcomeFor(r *http.Request, outcome hop.Outcome) hop.Outcome {
+	if outcome != hop.Answered && errors.Is(r.Context().Err(), context.Canceled) {
+		return hop.Canceled
+	}
+	return outcome
 }
 
 // abort leaves the response incomplete. It also panics if a server will recover from that.

@@ -69,8 +69,8 @@ func (m *Monitor) Suspect() {
 }
 
 // JoinPool makes this node's sessions follow the delay that it shares with most of a pool's workers,
-// until leave is called. workers returns their sorted UUIDs. It must be cheap, because a slow node
-// calls it at every beat.
+// until leave is called. workers returns their sorted UUIDs. It must be cheap and must not block,
+// because a slow node calls it at every beat.
 func (m *Monitor) JoinPool(name string, workers func() []string) (leave func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

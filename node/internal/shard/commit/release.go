@@ -6,8 +6,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// maxPromotedBytes limits the releases of an entry that has no reservation. A job's result of this size is
-// a large write itself, and keeps its place.
+// An entry without a reservation is full once its releases reach maxPromotedBytes. A job's result of this
+// size is a large write itself, and keeps its place.
 const maxPromotedBytes = 8 << 10
 
 // IsRelease reports whether op releases something that its sender holds, or records the work done
