@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"context"
 	"runtime"
 	"testing"
 	"testing/synctest"
@@ -39,6 +40,28 @@ func TestFlood_BeginsAndEnds(t *testing.T) {
 		for _, s := range spared {
 			s.wantSuccesses(t, s.count)
 		}
+	})
+}
+
+// Calls and routed requests ask before Enter whether a flood refuses them. That answer spares the same calls.
+func TestFlood_EarlyRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := busyQueue(t)
+		check := func(ctx context.Context, name string, c Call, want bool) {
+			if got := q.CrowdedByFlood() && q.Floods(ctx, c); got != want {
+				t.Errorf("%s: got refused = %v, want %v", name, got, want)
+			}
+		}
+		limited := Call{MaxWait: time.Second}
+		check(t.Context(), "before the flood", limited, false)
+		time.AfterFunc(750*time.Millisecond, func() {
+			check(t.Context(), "during the flood", limited, true)
+			check(t.Context(), "without a deadline", Call{}, false)
+			check(t.Context(), "in another lane", Call{Lane: LaneID{Group: 2}, MaxWait: time.Second}, false)
+			check(base.InBackground(t.Context()), "in the background", limited, false)
+		})
+		offerTo(t, q, &stream{serve: parallel(time.Hour), count: 20_000, every: time.Millisecond / 20, timeout: time.Second})
+		check(t.Context(), "after the flood", limited, false)
 	})
 }
 
