@@ -35,6 +35,8 @@ const (
 	taskKeys = 2
 	// taskFormat is the cluster format from which on each run has its own token.
 	taskFormat = 6
+	// Below firstTaskFormat, a shard's owner may run a release without tasks.
+	firstTaskFormat = 5
 )
 
 // A taskControl restarts the task of a key in some way.
@@ -64,8 +66,11 @@ func tasks(c *Client) {
 	}
 }
 
-// placement returns this process's choice for the set. Beside a release, there are only two choices.
+// placement returns this process's choice for the set. Older formats leave fewer choices.
 func (s *taskSet) placement() placement {
+	if s.N.ClusterFormat() < firstTaskFormat {
+		return inPool
+	}
 	p := s.name
 	if p == changing {
 		p = []placement{onShards, inPool, perKey}[s.Process%3]
