@@ -79,7 +79,7 @@ func (s *Schedule) missingShare(node int) string {
 // activity of the cluster and of the healthy nodes has made progress in the second half of Duration
 // or later.
 func (s *Schedule) measure(ctx context.Context, fault *cycle) error {
-	if err := fault.run(ctx, adaptTime); err != nil || ctx.Err() != nil {
+	if err := fault.run(ctx, adaptTime+s.Lasting.ExtraAdaptTime); err != nil || ctx.Err() != nil {
 		return err
 	}
 	e := s.recorder.New(history.Event{Kind: history.Measured, Name: s.Lasting.Name, Outcome: history.OK})

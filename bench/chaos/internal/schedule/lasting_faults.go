@@ -20,6 +20,8 @@ type LastingFault struct {
 	Phases []Phase
 	// Heal, if not nil, ends the fault. A node that is down is started afterwards in any case.
 	Heal func(node int) error
+	// ExtraAdaptTime delays the measurement beyond adaptTime.
+	ExtraAdaptTime time.Duration
 	// ReturnWithin, if not zero, is the time in which the healed node must get its share of the work back.
 	ReturnWithin time.Duration
 }
@@ -116,6 +118,8 @@ func (s Severity) HardwareFaults(h Hardware) []LastingFault {
 		{
 			Name: "lossy-links", Details: fmt.Sprintf("has links that lose %.0f%% of the packets", 100*loss),
 			Phases: []Phase{{links(0, loss), untilHealed}}, Heal: links(0, 0),
+			// TCP backs off, so the verdict alone can take a minute. The hand-over then crosses the same links.
+			ExtraAdaptTime: time.Minute,
 		},
 		{Name: "low-disk", Details: "has a nearly full disk", Phases: []Phase{{low(true), time.Second}}, Heal: low(false)},
 	}
