@@ -4,6 +4,7 @@ package check
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -275,7 +276,9 @@ func (s *service) kubectl(t *testing.T, format string, args ...any) {
 // oarlock runs the command-line tool in the first pod, as "kubectl exec" would.
 func (s *service) oarlock(t *testing.T, args ...string) []byte {
 	t.Helper()
-	cmd, err := s.k.worker(s.pods(t)[0]).command(t.Context(), append([]string{"oarlock"}, args...)...)
+	ctx, cancel := context.WithTimeout(t.Context(), 7*time.Minute) // "wait" has no limit of its own.
+	defer cancel()
+	cmd, err := s.k.worker(s.pods(t)[0]).command(ctx, append([]string{"oarlock"}, args...)...)
 	must(t, err)
 	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
