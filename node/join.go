@@ -177,6 +177,7 @@ func (n *Node) startDiskTasks(cl *cluster, log *raftlog.Log) {
 	n.start(func(ctx context.Context) { n.syncWhileIdle(ctx, log) })
 	n.start(func(ctx context.Context) { n.lag.Run(ctx, cl.routers) })
 	n.start(n.peers.LearnUptimes)
+	n.start(func(ctx context.Context) { n.peers.LearnEarlyFailures(ctx, n.departure.AskEarlyFailure) })
 	n.start(n.logLostCluster)
 	n.start(cl.backups.Run)
 	n.start(cl.upgrade.Run)

@@ -68,6 +68,15 @@ func (c *Coordinator) CheckNewcomer(ctx context.Context, shards []*router.Router
 	return nil
 }
 
+// AskEarlyFailure reports whether another node has seen an early failure, and whether all have answered.
+func (c *Coordinator) AskEarlyFailure(ctx context.Context) (seen, complete bool) {
+	others := c.survey(ctx)
+	for _, p := range others {
+		seen = seen || p.EarlyFailure
+	}
+	return seen, len(others) > 0 && len(others.answering()) == len(others)
+}
+
 func tooYoung(least time.Duration, why string) error {
 	return fmt.Errorf("%s, so this node must run for %v before another may stop", why, least)
 }

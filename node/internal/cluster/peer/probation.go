@@ -1,10 +1,12 @@
 package peer
 
 import (
+	"context"
 	"slices"
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 const (
@@ -22,7 +24,7 @@ func (c *Client) LongProbation() time.Duration {
 }
 
 // Recent reports whether another node's latest process may have started only minutes ago.
-func (c *Client) Recent(id string) bool { return c.knownUptime(id) < earlyPeriod }
+func (c *Client) Recent(id string) bool { return c.KnownUptime(id) < earlyPeriod }
 
 // SawEarlyFailure reports whether a recent ephemeral node has failed or was restarted. The nodes that
 // start after it may run the same faulty release.
@@ -31,6 +33,34 @@ func (c *Client) SawEarlyFailure() bool {
 		hasFailed := m.State == membership.Failed || m.Incarnation > 1
 		return hasFailed && c.Recent(m.ID)
 	})
+}
+
+// KnowsOfEarlyFailure is SawEarlyFailure, including the failures before this node's start.
+func (c *Client) KnowsOfEarlyFailure() bool {
+	return c.reportedEarlyFailure.Load() || c.SawEarlyFailure()
+}
+
+// LearnEarlyFailures follows what the peers have seen, because gossip does not show a new node what
+// failed before. ask reports whether any peer has seen an early failure, and whether all peers have
+// answered. LearnEarlyFailures returns once this node's own view suffices.
+func (c *Client) LearnEarlyFailures(ctx context.Context, ask func(context.Context) (seen, complete bool)) {
+	defer c.reportedEarlyFailure.Store(false)
+	for !c.rt.Config.NoReplicas && c.Age() < earlyPeriod {
+		seen, complete := false, true
+		if c.Gossip.Self().Ephemeral || len(c.ephemeralPeers()) > 0 {
+			seen, complete = ask(ctx)
+		}
+		if seen || complete {
+			c.reportedEarlyFailure.Store(seen)
+		}
+		// The peers need some time to notice a failure that came just before this node's start.
+		if complete && !seen && c.Age() >= Probation {
+			return
+		}
+		if !syncx.Sleep(ctx, Proven) {
+			return
+		}
+	}
 }
 
 // ephemeralPeers returns the cluster's other ephemeral nodes that can have replicas.

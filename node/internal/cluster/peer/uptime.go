@@ -41,7 +41,7 @@ func (c *Client) Uptime(ctx context.Context, id string) time.Duration {
 	}
 	reply, err := c.askUptime(ctx, id)
 	if err != nil {
-		return c.knownUptime(id)
+		return c.KnownUptime(id)
 	}
 	return time.Duration(reply.GetAge())
 }
@@ -53,8 +53,8 @@ func (c *Client) askUptime(ctx context.Context, id string) (*wire.ForwardKeyRepl
 	return reply, err
 }
 
-// knownUptime returns a lower bound on the time since another node's latest process started.
-func (c *Client) knownUptime(id string) time.Duration {
+// KnownUptime returns a lower bound on the time since another node's latest process started.
+func (c *Client) KnownUptime(id string) time.Duration {
 	m, _ := c.Gossip.Member(id)
 	if start, known := c.starts.get(m.Nonce); known {
 		return c.rt.Clock.Now() - start

@@ -69,7 +69,7 @@ func (p *Planner) presences(nodes []place.Node, m *topology.Map) map[string]plac
 // unproven returns place.Stops.Unproven. It asks the nodes only while replicas must be rebuilt after
 // an early failure.
 func (p *Planner) unproven(nodes []place.Node, presences map[string]place.Presence) (ids []string) {
-	if !slices.ContainsFunc(nodes, func(n place.Node) bool { return n.State == place.Gone }) || !p.peers.SawEarlyFailure() {
+	if !slices.ContainsFunc(nodes, func(n place.Node) bool { return n.State == place.Gone }) || !p.peers.KnowsOfEarlyFailure() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(p.o.Context(), p.rt.Allow(planIntervalMoving))

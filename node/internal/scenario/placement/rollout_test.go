@@ -3,6 +3,7 @@
 package placement_test
 
 import (
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -128,6 +129,32 @@ func TestRollout_Failing(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The planner moves to a node that has joined after the rollout's first failure, and so has not seen it.
+// Two new nodes must still not become a shard's majority.
+func TestRollout_FailingWithNewPlanner(t *testing.T) {
+	runFleet(t, fleetOptions{nodes: 3, shards: 8, ephemeral: true}, func(t *testing.T, f *fleet) {
+		time.Sleep(3 * time.Minute)
+		first := f.Add(nil)
+		time.Sleep(10 * time.Second)
+		f.Kill(first)
+		time.Sleep(10 * time.Second)
+		plans := func(i int) bool {
+			leads, _ := harness.Inspect(f.Node(i)).Leads(0)
+			return leads
+		}
+		planner := f.Add(nil)
+		f.stop(slices.IndexFunc([]int{0, 1, 2}, plans))
+		other := f.Add(nil)
+		time.Sleep(time.Minute)
+		if !plans(planner) {
+			t.Error("the new node does not lead the system shard")
+		}
+		f.Kill(planner)
+		f.Kill(other)
+		f.wantIntact()
+	})
 }
 
 // The drained nodes of a blue-green rollout take the replicas back when the new nodes stop.
