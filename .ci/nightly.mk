@@ -16,7 +16,7 @@ scenarios := cluster locks ownership placement process records recovery
 kinds := \
 	mixed-upgrades mixed-recovery mixed-rest mixed-programs $(releases:%=released-%) \
 	lab $(releases:%=lab-%) $(LASTING:%=lasting-%) virtual virtual-lasting virtual-rest mutants \
-	sick-work sick-disks sick-rest $(scenarios:%=scenario-%) model-walks model-rest deep-rest \
+	sick-work sick-disks sick-rest $(scenarios:%=scenario-%) scenario-moves model-walks model-rest deep-rest \
 	race-0 race-1 fuzz newest newest-quick modules soak deploying kubernetes etcd proxy browser benchmarks
 
 .PHONY: list $(kinds)
@@ -88,6 +88,7 @@ mutants:
 
 work_tests := ^TestFailingWork
 disk_tests := ^Test(Crash|Damage|Disk)
+move_tests := ^TestReplicas_MoveUnderFaults
 
 sick-work:
 	$(deep) node/internal/scenario/sick -run '$(work_tests)'
@@ -99,7 +100,10 @@ sick-rest:
 	$(deep) node/internal/scenario/sick -skip '$(work_tests)|$(disk_tests)'
 
 $(scenarios:%=scenario-%): scenario-%:
-	$(deep) node/internal/scenario/$*
+	$(deep) node/internal/scenario/$* -skip '$(move_tests)'
+
+scenario-moves:
+	$(deep) node/internal/scenario/placement -run '$(move_tests)'
 
 model-walks:
 	$(deep) node/internal/shard/owner -run ^TestModel_Walks
