@@ -188,6 +188,10 @@ func (m *Membership) Leave(ctx context.Context) error {
 	if m.tuning().large || len(m.Select(alsoLeaves)) > 0 {
 		m.wg.Go(func() { _ = m.resync() }) // Stops at Close, which waits for it.
 	}
+	// A peer that misses the record would report a failure, which can slow down a rollout.
+	if !rec.NoReplicas && !m.config.Observer {
+		m.repeatRecord(&m.wg)
+	}
 	<-m.updateSem
 	if err != nil {
 		return err

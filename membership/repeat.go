@@ -40,10 +40,15 @@ func (m *Membership) repeatLoop(ctx context.Context) {
 		if m.table.selfRecord().leaving {
 			return
 		}
-		peers := m.Select(func(p Member) bool { return p.State == Alive && !p.NoReplicas && p.ID != m.config.Self.ID })
-		rand.Shuffle(len(peers), func(i, k int) { peers[i], peers[k] = peers[k], peers[i] })
-		for _, p := range peers[:min(len(peers), repeatPeers)] {
-			exchanges.Go(func() { _ = m.exchangeWith(p) }) // Stops with the exchange, or at Close.
-		}
+		m.repeatRecord(&exchanges)
+	}
+}
+
+// repeatRecord starts full exchanges with some live peers that have replicas.
+func (m *Membership) repeatRecord(exchanges *sync.WaitGroup) {
+	peers := m.Select(func(p Member) bool { return p.State == Alive && !p.NoReplicas && p.ID != m.config.Self.ID })
+	rand.Shuffle(len(peers), func(i, k int) { peers[i], peers[k] = peers[k], peers[i] })
+	for _, p := range peers[:min(len(peers), repeatPeers)] {
+		exchanges.Go(func() { _ = m.exchangeWith(p) }) // Stops with the exchange, or at Close.
 	}
 }
