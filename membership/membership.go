@@ -183,15 +183,7 @@ func (m *Membership) Leave(ctx context.Context) error {
 	rec := m.table.selfRecord()
 	rec.leaving = true
 	err := m.publishLocked(rec)
-	// Gossip can lose the record in queues that overflow, or among members that are leaving too.
-	alsoLeaves := func(p Member) bool { return p.State == Alive && p.Leaves && p.ID != rec.ID }
-	if m.tuning().large || len(m.Select(alsoLeaves)) > 0 {
-		m.wg.Go(func() { _ = m.resync() }) // Stops at Close, which waits for it.
-	}
-	// A peer that misses the record would report a failure, which can slow down a rollout.
-	if !rec.NoReplicas && !m.config.Observer {
-		m.repeatRecord(&m.wg)
-	}
+	m.repeatLeave(rec.Record)
 	<-m.updateSem
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 )
@@ -44,11 +45,29 @@ func (m *Membership) repeatLoop(ctx context.Context) {
 	}
 }
 
-// repeatRecord starts full exchanges with some live peers that have replicas.
-func (m *Membership) repeatRecord(exchanges *sync.WaitGroup) {
+// repeatRecord starts full exchanges with some live peers that have replicas, and returns those peers.
+func (m *Membership) repeatRecord(exchanges *sync.WaitGroup) []Member {
 	peers := m.Select(func(p Member) bool { return p.State == Alive && !p.NoReplicas && p.ID != m.config.Self.ID })
 	rand.Shuffle(len(peers), func(i, k int) { peers[i], peers[k] = peers[k], peers[i] })
-	for _, p := range peers[:min(len(peers), repeatPeers)] {
+	peers = peers[:min(len(peers), repeatPeers)]
+	for _, p := range peers {
 		exchanges.Go(func() { _ = m.exchangeWith(p) }) // Stops with the exchange, or at Close.
+	}
+	return peers
+}
+
+// repeatLeave repeats this node's last record. A peer that misses the record would report a failure,
+// which can slow down a rollout.
+func (m *Membership) repeatLeave(rec Record) {
+	if !rec.NoReplicas && !m.config.Observer {
+		told := m.repeatRecord(&m.wg)
+		if slices.ContainsFunc(told, func(p Member) bool { return !p.Leaves }) {
+			return
+		}
+	}
+	// Gossip can lose the record in queues that overflow, or among members that are leaving too.
+	alsoLeaves := func(p Member) bool { return p.State == Alive && p.Leaves && p.ID != rec.ID }
+	if m.tuning().large || len(m.Select(alsoLeaves)) > 0 {
+		m.wg.Go(func() { _ = m.resync() }) // Stops at Close, which waits for it.
 	}
 }
