@@ -180,6 +180,16 @@ func (s survey) answering() survey {
 	return answering
 }
 
+// sawEarlyFailure reports whether any of the nodes has seen a new node fail.
+func (s survey) sawEarlyFailure() bool {
+	for _, p := range s {
+		if p.EarlyFailure {
+			return true
+		}
+	}
+	return false
+}
+
 // staying counts the nodes that can have replicas and are not stopping.
 func (s survey) staying() (count int) {
 	for _, p := range s {

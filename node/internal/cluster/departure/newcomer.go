@@ -49,10 +49,8 @@ func (c *Coordinator) CheckNewcomer(ctx context.Context, shards []*router.Router
 		return errors.New("the node's disk has no room for replicas")
 	}
 	others := c.survey(ctx)
-	for _, p := range others {
-		if least := c.peers.LongProbation() + peer.Proven; p.EarlyFailure && c.peers.Age() < least {
-			return tooYoung(least, "another new node has failed")
-		}
+	if least := c.peers.LongProbation() + peer.Proven; others.sawEarlyFailure() && c.peers.Age() < least {
+		return tooYoung(least, "another new node has failed")
 	}
 	wanted, votes := false, false
 	for _, g := range c.describe(ctx, shards) {
@@ -71,10 +69,7 @@ func (c *Coordinator) CheckNewcomer(ctx context.Context, shards []*router.Router
 // AskEarlyFailure reports whether another node has seen an early failure, and whether all have answered.
 func (c *Coordinator) AskEarlyFailure(ctx context.Context) (seen, complete bool) {
 	others := c.survey(ctx)
-	for _, p := range others {
-		seen = seen || p.EarlyFailure
-	}
-	return seen, len(others) > 0 && len(others.answering()) == len(others)
+	return others.sawEarlyFailure(), len(others) > 0 && len(others.answering()) == len(others)
 }
 
 func tooYoung(least time.Duration, why string) error {

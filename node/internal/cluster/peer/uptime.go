@@ -53,8 +53,11 @@ func (c *Client) askUptime(ctx context.Context, id string) (*wire.ForwardKeyRepl
 	return reply, err
 }
 
-// KnownUptime returns a lower bound on the time since another node's latest process started.
+// KnownUptime returns a lower bound on the time since a node's latest process started.
 func (c *Client) KnownUptime(id string) time.Duration {
+	if id == c.rt.ID.Node {
+		return c.Age()
+	}
 	m, _ := c.Gossip.Member(id)
 	if start, known := c.starts.get(m.Nonce); known {
 		return c.rt.Clock.Now() - start

@@ -83,7 +83,7 @@ func (p *Planner) nodes(ctx context.Context, m *topology.Map, shards []place.Sha
 		switch {
 		case seen && now-since >= peer.Proven:
 			if x.State == place.Away {
-				x.State, x.New = place.Usable, x.New || now-since < minUptimeForRebalance || p.uptime(id) < young
+				x.State, x.New = place.Usable, x.New || now-since < minUptimeForRebalance || p.peers.KnownUptime(id) < young
 			}
 			if m.Away[id] {
 				err = p.clearAway(ctx, id)
@@ -135,15 +135,6 @@ func (p *Planner) age(id string) time.Duration {
 		return p.peers.Age()
 	}
 	return p.peers.Gossip.Age(id)
-}
-
-// uptime is like age, but includes what an ephemeral node has said of its start. A new planner would
-// otherwise take the old nodes for new.
-func (p *Planner) uptime(id string) time.Duration {
-	if id == p.rt.ID.Node {
-		return p.peers.Age()
-	}
-	return p.peers.KnownUptime(id)
 }
 
 // markAway records that a node with replicas is away from now on.
