@@ -38,7 +38,7 @@ func summarizeLasting(h history.Events) (facts []string) {
 		facts = append(facts,
 			fmt.Sprintf("During %s: worst shard %.1f%%, worst partition %.1f%%, longest gap of a schedule %.1fs",
 				measured.Name, shard.Percent, partition.Percent, cron.Gap.Seconds()),
-			fmt.Sprintf("Longest outage, including the first minute: shard %.1fs, partition %.1fs, schedule %.1fs",
+			fmt.Sprintf("Longest outage, including the time to adapt: shard %.1fs, partition %.1fs, schedule %.1fs",
 				shard.Outage.Seconds(), partition.Outage.Seconds(), cron.Outage.Seconds()))
 	}
 	return facts
