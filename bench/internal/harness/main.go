@@ -209,7 +209,10 @@ func (p Program) measure(ctx context.Context, o options, report *report, batches
 	rows, report.clusters = report.results.rows(), o.clusters
 	if limited.Err() != nil {
 		report.results.notes = append(report.results.notes, "the run is not complete: "+context.Cause(limited).Error())
-		err = context.Cause(ctx) // reaching the time limit is not an error
+		err = context.Cause(ctx) // The time limit is an error only for a check.
+		if o.check {
+			err = context.Cause(limited)
+		}
 	}
 	report.machine.after = loadAverage()
 	return rows, err

@@ -60,6 +60,18 @@ func TestPlace(t *testing.T) {
 	}
 }
 
+// A measurement may end at its time limit, but a check that hangs must fail.
+func TestProgram_TimeLimit(t *testing.T) {
+	for _, o := range []options{{check: true}, {quick: true}} {
+		r := &report{plan: o.plan(), results: newResults()}
+		r.plan.limit = 0
+		_, err := Program{}.measure(t.Context(), o, r, nil, t.TempDir())
+		if (err != nil) != o.check {
+			t.Errorf("plan %s: got error %v, want an error only for the check", r.plan.name, err)
+		}
+	}
+}
+
 // A pattern that matches nothing is an error that lists the names, and no report is printed.
 func TestProgram_RunWithoutMatch(t *testing.T) {
 	var out strings.Builder
