@@ -175,6 +175,8 @@ browser:
 # Every benchmark program at its smallest size. The figures mean nothing.
 benchmarks:
 	$(need) wrk wrk
+	$(need) redis-server redis-server
+	$(need) /usr/share/zookeeper/bin/zkServer.sh zookeeper
 	go run ./bench -check
 	go run ./bench -stress -check
 	go run ./bench -overload -check -run ' 2x'
@@ -184,7 +186,10 @@ benchmarks:
 	go run ./bench/pool -rounds 1 -workers 4 -partitions 256 -run join,kill,double
 	go run ./bench/tasks -rounds 1 -tasks 30 -per-key 30 -on-demand 30 -partitions 16
 	go build -o .ci/tools/oarlock ./node/cmd/oarlock
-	$(conda) go run ./bench/lock -rounds 1 -runs 1 -oarlock "$$PWD/.ci/tools/oarlock"
+	go -C node/etcdapi/conformance build -o "$$PWD/.ci/tools/etcd" go.etcd.io/etcd/server/v3
+	go -C node/etcdapi/conformance build -o "$$PWD/.ci/tools/etcdctl" go.etcd.io/etcd/etcdctl/v3
+	PATH=$$PWD/.ci/tools:$$PATH go run ./bench/lock -rounds 1 -runs 1
+	go -C bench/peers build ./footprint/...
 	go -C bench/peers run . -check
 	go -C bench/peers run . -overload -check -run ' 2x'
 	go -C bench/peers run ./backup -rounds 1 -mib 1
