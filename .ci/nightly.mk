@@ -15,8 +15,9 @@ scenarios := cluster locks ownership placement process records recovery
 
 kinds := \
 	mixed-upgrades mixed-recovery mixed-rest mixed-programs $(releases:%=released-%) \
-	lab $(releases:%=lab-%) $(LASTING:%=lasting-%) virtual virtual-lasting virtual-rest mutants \
-	sick-work sick-disks sick-rest $(scenarios:%=scenario-%) scenario-moves model-walks model-rest deep-rest \
+	lab $(releases:%=lab-%) $(LASTING:%=lasting-%) virtual virtual-lasting virtual-asleep virtual-rest mutants \
+	sick-work sick-crashes sick-disks sick-rest $(scenarios:%=scenario-%) scenario-moves \
+	model-walks model-rest deep-programs deep-public deep-rest \
 	race-0 race-1 fuzz newest newest-quick modules soak deploying kubernetes etcd proxy browser benchmarks
 
 .PHONY: list $(kinds)
@@ -76,7 +77,10 @@ virtual:
 	$(call seeds,100) $(deep) bench/chaos -run ^TestVirtual
 
 virtual-lasting:
-	$(call seeds,1) $(deep) bench/chaos -run ^TestLasting
+	$(call seeds,1) $(deep) bench/chaos -run '^TestLasting$$'
+
+virtual-asleep:
+	$(call seeds,1) $(deep) bench/chaos -run ^TestLasting.
 
 virtual-rest:
 	$(call seeds,5) $(deep) bench/chaos -skip '^Test(Virtual|Lasting)'
@@ -86,18 +90,22 @@ mutants:
 
 # The ordinary tests with more seeds and cases
 
-work_tests := ^TestFailingWork
-disk_tests := ^Test(Crash|Damage|Disk)
-move_tests := ^TestReplicas_MoveUnderFaults
+work_tests  := ^TestFailingWork
+crash_tests := ^TestCrash
+disk_tests  := ^Test(Damage|Disk)
+move_tests  := ^TestReplicas_MoveUnderFaults
 
 sick-work:
 	$(deep) node/internal/scenario/sick -run '$(work_tests)'
+
+sick-crashes:
+	$(deep) node/internal/scenario/sick -run '$(crash_tests)'
 
 sick-disks:
 	$(deep) node/internal/scenario/sick -run '$(disk_tests)'
 
 sick-rest:
-	$(deep) node/internal/scenario/sick -skip '$(work_tests)|$(disk_tests)'
+	$(deep) node/internal/scenario/sick -skip '$(work_tests)|$(crash_tests)|$(disk_tests)'
 
 $(scenarios:%=scenario-%): scenario-%:
 	$(deep) node/internal/scenario/$* -skip '$(move_tests)'
@@ -116,8 +124,18 @@ covered := bench/chaos $(addprefix node/internal/,compat shard/owner scenario/si
 module_tests := ^Test(Beside|Embedding_Replacements)
 proxy_tests  := ^TestRolloutBehindHAProxy
 
+deep_tests = $(deep) . -skip '^TestMixed|$(module_tests)|$(proxy_tests)'
+packages  := go list ./... | grep -v $(covered:%=-e '/oarlock/%$$')
+programs  := /oarlock($$|/bench|/docs|/examples)
+
+deep-programs:
+	$(deep_tests) $$($(packages) | grep -E '$(programs)')
+
+deep-public:
+	$(deep_tests) $$($(packages) | grep -vE '$(programs)|/internal/')
+
 deep-rest:
-	$(deep) . -skip '$(module_tests)|$(proxy_tests)' $$(go list ./... | grep -v $(covered:%=-e '/oarlock/%$$'))
+	$(deep_tests) $$($(packages) | grep -vE '$(programs)' | grep /internal/)
 
 # Other builds
 
