@@ -48,7 +48,7 @@ func TestRun_SickNode(t *testing.T) {
 	} {
 		t.Run(title, func(t *testing.T) {
 			if os.Getenv("OARLOCK_NIGHTLY") == "" && title != "Pauses" && title != "CrashLoop" {
-				t.Skip("make nightly-deep-rest runs this fault")
+				t.Skip("make nightly-deep-public runs this fault")
 			}
 			const interval = 2 * time.Second
 			withFleet(t, cron.Every(interval), func(t *testing.T, f *fleet) {
