@@ -15,8 +15,9 @@ scenarios := cluster locks ownership placement process records recovery
 
 kinds := \
 	mixed-upgrades mixed-recovery mixed-rest mixed-programs $(releases:%=released-%) \
-	lab $(releases:%=lab-%) $(LASTING:%=lasting-%) virtual virtual-lasting virtual-asleep virtual-rest mutants \
-	sick-work sick-crashes sick-disks sick-rest $(scenarios:%=scenario-%) scenario-moves \
+	lab $(releases:%=lab-%) $(LASTING:%=lasting-%) \
+	virtual virtual-lasting virtual-work virtual-asleep virtual-rest mutants \
+	sick-work sick-crashes sick-crashes-rest sick-disks sick-rest $(scenarios:%=scenario-%) scenario-moves scenario-own \
 	model-walks model-rest deep-programs deep-public deep-rest \
 	race-0 race-1 fuzz newest newest-quick modules soak deploying kubernetes etcd proxy browser benchmarks
 
@@ -77,7 +78,10 @@ virtual:
 	$(call seeds,100) $(deep) bench/chaos -run ^TestVirtual
 
 virtual-lasting:
-	$(call seeds,1) $(deep) bench/chaos -run '^TestLasting$$'
+	$(call seeds,1) $(deep) bench/chaos -run '^TestLasting$$' -skip /failing-work
+
+virtual-work:
+	$(call seeds,1) $(deep) bench/chaos -run '^TestLasting$$/failing-work'
 
 virtual-asleep:
 	$(call seeds,1) $(deep) bench/chaos -run ^TestLasting.
@@ -92,6 +96,7 @@ mutants:
 
 work_tests  := ^TestFailingWork
 crash_tests := ^TestCrash
+put_test    := ^TestCrash_AtAnyWrite$$
 disk_tests  := ^Test(Damage|Disk)
 move_tests  := ^TestReplicas_MoveUnderFaults
 
@@ -99,7 +104,10 @@ sick-work:
 	$(deep) node/internal/scenario/sick -run '$(work_tests)'
 
 sick-crashes:
-	$(deep) node/internal/scenario/sick -run '$(crash_tests)'
+	$(deep) node/internal/scenario/sick -run '$(put_test)'
+
+sick-crashes-rest:
+	$(deep) node/internal/scenario/sick -run '$(crash_tests)' -skip '$(put_test)'
 
 sick-disks:
 	$(deep) node/internal/scenario/sick -run '$(disk_tests)'
@@ -112,6 +120,10 @@ $(scenarios:%=scenario-%): scenario-%:
 
 scenario-moves:
 	$(deep) node/internal/scenario/placement -run '$(move_tests)'
+
+# scenario-process has time for only half of this test's 200 random faults.
+scenario-own:
+	$(deep) node/internal/scenario/process -run ^TestProcesses_Own
 
 model-walks:
 	$(deep) node/internal/shard/owner -run ^TestModel_Walks

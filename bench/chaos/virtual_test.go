@@ -31,7 +31,7 @@ func seeds(t *testing.T, usual, nightly uint64) (first, last uint64) {
 		return 1, nightly
 	} else if text == "" {
 		if usual == 0 {
-			t.Skip("the runs are long: set OARLOCK_SEEDS, or use make nightly-virtual-lasting")
+			t.Skip("the runs are long: set OARLOCK_SEEDS, or use the targets nightly-virtual-*")
 		}
 		return 1, usual
 	}
