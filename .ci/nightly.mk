@@ -19,7 +19,8 @@ kinds := \
 	virtual virtual-lasting virtual-work virtual-asleep virtual-rest mutants \
 	sick-work sick-crashes sick-crashes-rest sick-disks sick-rest $(scenarios:%=scenario-%) scenario-moves scenario-own \
 	model-walks model-rest deep-programs deep-public deep-rest \
-	race-0 race-1 fuzz newest newest-quick modules soak deploying kubernetes etcd proxy browser benchmarks
+	race-0 race-1 fuzz newest newest-quick modules soak \
+	deploying kubernetes kubernetes-rest etcd proxy browser benchmarks
 
 .PHONY: list $(kinds)
 
@@ -181,8 +182,14 @@ deploying:
 	$(need) pg_createcluster postgresql
 	$(deep) examples/outbox -run ^TestDeploying
 
+# Each kind runs three of the test's six lanes. Six clusters at once starve two cores, and leases expire.
+deployment_tests := ^TestControllers/^(deployment|crashing|scaling|total-loss|recovery)$$
+
 kubernetes:
-	$(conda) $(deep) examples/kubernetes/check -run ^TestControllers
+	$(conda) $(deep) examples/kubernetes/check -run '$(deployment_tests)'
+
+kubernetes-rest:
+	$(conda) $(deep) examples/kubernetes/check -run ^TestControllers -skip '$(deployment_tests)'
 
 # Each test runs alone, so that a skipped test fails the kind.
 etcd:

@@ -37,8 +37,12 @@ func runInSandbox(t *testing.T) {
 	must(t, os.Symlink(logs, filepath.Join(dir, "logs")))
 	t.Logf("The logs are in %s.", logs)
 
+	skip := "^TestPods$"
+	if more := flag.Lookup("test.skip").Value.String(); more != "" {
+		skip += "|" + more
+	}
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v",
-		"-test.run="+flag.Lookup("test.run").Value.String(), "-test.skip=^TestPods$")
+		"-test.run="+flag.Lookup("test.run").Value.String(), "-test.skip="+skip)
 	cmd.Env = []string{sandboxVariable + "=" + dir, "HOME=" + dir, "PATH=" + os.Getenv("PATH")}
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
 	cmd.SysProcAttr = &syscall.SysProcAttr{
