@@ -107,14 +107,24 @@ func testedSleepMutants() []mutant {
 		to:   "own.Term == called.Term",
 	}, {
 		name: "busy-voter-with-any-members", pkg: "node/internal/shard/owner",
-		testPkg: "node/internal/shard/owner", run: "TestRollCall_EveryMembership", check: "another leader",
-		from: " && lastChange <= called.Committed",
+		testPkg: "node/internal/shard/owner", run: "TestBusyRoll_EveryMembership", check: "another leader",
+		from: " && MayAnswer(called.Committed, priorChange)",
 		to:   "",
 	}, {
 		name: "busy-shard-calls-no-roll", pkg: shard,
 		testPkg: scenarios, run: "TestLongApply_OtherShardsKeepOwner", check: "the ownership",
 		from: "rep.callBusyRoll(t0, calls)",
 		to:   "",
+	}, {
+		name: "change-suspends-roll-calls", pkg: shard,
+		testPkg: scenarios, run: "TestSlowDisks_MovesKeepOwners", check: "the ownership",
+		from: "owner.PresentBusy(r.at, at, rep.priorChange())",
+		to:   "owner.PresentBusy(r.at, at, rep.raft.LastChange(shard, rep.ID))",
+	}, {
+		name: "busy-roll-is-never-replaced", pkg: shard,
+		testPkg: scenarios, run: "TestSlowDisks_MovesKeepOwners", check: "the ownership",
+		from: "r != nil && r.at.Committed >= changed",
+		to:   "r != nil",
 	}, {
 		name: "hung-disk-calls-roll", pkg: shard,
 		testPkg: scenarios, run: "TestHungDisk_OwnerIsReplaced", check: "the ownership",

@@ -62,7 +62,7 @@ func promiseMutants() []mutant {
 	}, {
 		name: "changes-outrun-all-readers", pkg: "node/internal/cluster/reconcile",
 		testPkg: scenarios, run: "TestVoters_SuccessiveChanges", check: "kept by promises",
-		from: "rep.ReadMembers(ctx, ",
+		from: "c.o.ReadMembers(ctx, ",
 		to:   "host.Members(ctx, local.ID, ",
 	}, {
 		name: "voter-start-is-no-contact", pkg: expiry,

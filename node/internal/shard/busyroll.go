@@ -17,15 +17,45 @@ const longApplyTimeouts = 10
 // Those wait for Raft's workers, and so for another shard's election or for Pebble's switch to a new
 // log file. A roll call waits only for the network.
 type busyRoll struct {
-	roll atomic.Pointer[roll] // valid until the term or the membership changes; may be nil
+	roll atomic.Pointer[roll] // valid in its term, until the second change of the membership; may be nil
 	// calls counts the roll calls since Raft last confirmed the lease. They end after an election
 	// timeout, so that an owner whose Raft group is stuck loses the shard.
 	calls atomic.Int64
 }
 
+// needsBusyRoll reports whether the shard has no busy roll, or one from before the last membership change.
+func (rep *Replica) needsBusyRoll() bool {
+	r := rep.busy.roll.Load()
+	return r == nil || r.at.Committed < rep.raft.LastChange(rep.local.ID, rep.ID)
+}
+
 // openBusyRoll adds the shard to the roll calls of busy shards.
 func (o *Ownership) openBusyRoll(ctx context.Context) {
-	o.replica.busy.roll.CompareAndSwap(nil, o.readRoll(ctx))
+	if o.mayCallRoll(o.raft.Position(o.local.ID, o.replica.ID)) {
+		_, _ = o.ReadMembers(ctx, o.rt.Timing().Election) // The next confirmation tries again.
+	}
+}
+
+// updateBusyRoll takes the voters that were read after the position. It replaces a roll only after a
+// change of the membership, because the answers in flight are lost.
+func (o *Ownership) updateBusyRoll(at owner.Position, members owner.Members) {
+	rep := o.replica
+	at.Committed = max(at.Committed, members.Change) // The read may include a later change.
+	next := o.newRoll(at, members)
+	if next == nil {
+		return
+	}
+	changed := members.Change
+	if last := o.raft.LastChange(o.local.ID, rep.ID); last <= at.Committed {
+		changed = max(changed, last) // The voters also count a change that was rejected.
+	}
+	for {
+		r := rep.busy.roll.Load()
+		current := r != nil && r.at.Committed >= changed
+		if current || rep.busy.roll.CompareAndSwap(r, next) {
+			return
+		}
+	}
 }
 
 // callBusyRoll adds the shard's calls to a roll call that began at t0, if this node owns the shard
@@ -35,10 +65,12 @@ func (rep *Replica) callBusyRoll(t0 time.Duration, calls map[string][]raftnet.Ca
 	if r == nil {
 		return
 	}
-	// The position is read first, so the roll's voters are still those at its committed index.
+	// The log may grow between these reads. The position comes first, so that LastChange covers its index.
+	// priorChange comes last, so that a second change in between drops the roll.
 	at := rep.raft.Position(shard, rep.ID)
-	if !r.ownership.lease.Good(t0) || !owner.PresentBusy(r.at, at, rep.raft.LastChange(shard, rep.ID)) {
-		rep.busy.roll.Store(nil)
+	at.Committed = owner.BusyIndex(r.at.Committed, at.Committed, rep.raft.LastChange(shard, rep.ID))
+	if !r.ownership.lease.Good(t0) || !owner.PresentBusy(r.at, at, rep.priorChange()) {
+		rep.busy.roll.CompareAndSwap(r, nil)
 		return
 	}
 	if rep.roll.Load() != nil {

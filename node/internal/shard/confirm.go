@@ -78,7 +78,7 @@ func (o *Ownership) confirmLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if rep.busy.roll.Load() == nil {
+		if rep.needsBusyRoll() {
 			pending.Go(func() { o.openBusyRoll(ctx) }) // Stops when its read ends, or with ctx.
 		}
 	}

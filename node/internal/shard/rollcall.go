@@ -24,7 +24,6 @@ type roll struct {
 	at        owner.Position
 	proposals uint64
 	voters    []voter // the owner first
-	learners  bool    // the group has some
 
 	mu        sync.Mutex      // guards the fields below
 	present   []time.Duration // for each voter, the start of the last call at which it was present
@@ -39,30 +38,38 @@ type voter struct {
 // openRoll adds the shard to the roll calls, provided that Raft has nothing left to do. proposals is
 // the count of proposals since the shard has been idle.
 func (o *Ownership) openRoll(ctx context.Context, proposals uint64) {
-	if r := o.readRoll(ctx); r != nil && !r.learners {
+	at := o.raft.Position(o.local.ID, o.replica.ID)
+	if !o.mayCallRoll(at) {
+		return
+	}
+	members, err := o.raft.Members(ctx, o.local.ID, o.rt.Timing().Election)
+	if err != nil || len(members.Learners) > 0 {
+		return
+	}
+	if r := o.newRoll(at, members); r != nil {
 		r.proposals = proposals
 		o.replica.roll.CompareAndSwap(nil, r)
 	}
 }
 
-// readRoll reads the voters from a quorum. It returns nil if the shard cannot use roll calls now.
-func (o *Ownership) readRoll(ctx context.Context) *roll {
-	rep := o.replica
+// mayCallRoll reports whether the shard can use roll calls while the owner has the position.
+func (o *Ownership) mayCallRoll(at owner.Position) bool {
 	// A test that intercepts Raft through Env.Raft must see every confirmation, and roll calls would
 	// bypass it.
 	if o.Machine().Version() < base.RollCallFormat || o.rt.Env.Raft != nil {
+		return false
+	}
+	return at.Leader == o.replica.ID && owner.Extends(o.term.Load(), at.Term)
+}
+
+// newRoll returns nil if the shard cannot use roll calls. The members must have been read from a quorum
+// after the position, so that they include every change that was committed there.
+func (o *Ownership) newRoll(at owner.Position, members owner.Members) *roll {
+	rep := o.replica
+	if !o.mayCallRoll(at) || members.Voters[rep.ID] == "" {
 		return nil
 	}
-	at := o.raft.Position(o.local.ID, rep.ID)
-	if at.Leader != rep.ID || !owner.Extends(o.term.Load(), at.Term) {
-		return nil
-	}
-	// This read follows that of the position, so it includes every change that was committed there.
-	members, err := o.raft.Members(ctx, o.local.ID, o.rt.Timing().Election)
-	if err != nil || members.Voters[rep.ID] == "" {
-		return nil
-	}
-	r := &roll{ownership: o, at: at, learners: len(members.Learners) > 0, voters: []voter{{rep.ID, o.rt.ID.Node}}, confirmed: owner.Unanswered}
+	r := &roll{ownership: o, at: at, voters: []voter{{rep.ID, o.rt.ID.Node}}, confirmed: owner.Unanswered}
 	for id, node := range members.Voters {
 		if id != rep.ID {
 			r.voters = append(r.voters, voter{id, node})
@@ -171,7 +178,7 @@ func (s *Set) Present(c raftnet.Call, interval time.Duration) bool {
 	}
 	if c.At.Busy() {
 		s.raft.Wake(c.Shard)
-		return !s.diskHangs() && owner.PresentBusy(c.At, s.raft.Position(c.Shard, rep.ID), s.raft.LastChange(c.Shard, rep.ID))
+		return !s.diskHangs() && owner.PresentBusy(c.At, s.raft.Position(c.Shard, rep.ID), rep.priorChange())
 	}
 	// The replica may sleep only if three roll calls fit into its election timeout. With rarer calls,
 	// it needs Raft's heartbeats to know that the leader is alive.

@@ -118,12 +118,23 @@ func (rep *Replica) refreshMembers() {
 	// The next read may begin before this one times out, because a new leader drops reads silently.
 	admitNext := syncx.ReleaseBy(rep.rt.Allow(rep.pollInterval()), func() { rep.readingMembers.Store(false) })
 	defer admitNext()
-	_, _ = rep.ReadMembers(rep.rt.Ctx, rep.rt.AttemptTimeout()) // The next poll tries again.
+	_, _ = rep.readMembers(rep.rt.Ctx, rep.rt.AttemptTimeout()) // The next poll tries again.
 }
 
-// ReadMembers reads the membership from a quorum. The replica then answers renewals under it. An owner
-// reads before each change, so some voter can answer even if the changes follow each other closely.
-func (rep *Replica) ReadMembers(ctx context.Context, timeout time.Duration) (owner.Members, error) {
+// ReadMembers reads the membership from a quorum, for renewals and for the busy roll calls. The owner
+// must call it before each change. Some voter can then answer renewals even if changes follow closely,
+// and no roll call counts voters that are two changes behind, as owner.WaitFrom requires.
+func (o *Ownership) ReadMembers(ctx context.Context, timeout time.Duration) (owner.Members, error) {
+	at := o.raft.Position(o.local.ID, o.replica.ID)
+	m, err := o.replica.readMembers(ctx, timeout)
+	if err == nil {
+		o.updateBusyRoll(at, m)
+	}
+	return m, err
+}
+
+// readMembers reads the membership from a quorum. The replica then answers renewals under it.
+func (rep *Replica) readMembers(ctx context.Context, timeout time.Duration) (owner.Members, error) {
 	committed := rep.committed()
 	m, err := rep.raft.Members(ctx, rep.local.ID, timeout)
 	if err != nil || !rep.needsMembers() {

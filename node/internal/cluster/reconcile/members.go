@@ -53,6 +53,7 @@ type ownership interface {
 	Good() bool
 	Lagging() []string
 	Follows(ctx context.Context, replica uint64) bool
+	ReadMembers(ctx context.Context, timeout time.Duration) (owner.Members, error)
 }
 
 // Members returns the controller that changes the Raft members of the owned shard.
@@ -100,7 +101,7 @@ func (c *Members) Answer(_ context.Context, _ *wire.OwnerRequest, reply *wire.Ow
 func (c *Members) step(ctx context.Context) (done bool, err error) {
 	rep := c.o.Replica()
 	local, host := c.o.Local(), c.raft
-	m, err := rep.ReadMembers(ctx, c.rt.Timing().Election)
+	m, err := c.o.ReadMembers(ctx, c.rt.Timing().Election)
 	if err != nil {
 		return false, err
 	}

@@ -55,6 +55,29 @@ func TestSlowDisks_KeepOwners(t *testing.T) {
 	}
 }
 
+// Raft's workers wait for the disk at each step of a replica move. The owner keeps its leases meanwhile.
+func TestSlowDisks_MovesKeepOwners(t *testing.T) {
+	const shards = 4
+	harness.Run(t, 3, &nodetest.Options{Shards: shards, Config: fixedTimeouts}, func(t *testing.T, c *nodetest.Cluster) {
+		for shard := 1; shard <= shards; shard++ {
+			c.PinOwner(shard, 0)
+			c.AwaitOwnedBy(shard, 0)
+		}
+		c.Add(nil)
+		holds, stop := keepWriting(t, c, shards)
+		defer stop()
+		time.Sleep(time.Second)
+		for i := range c.Len() {
+			c.Disk(i).Slow(300 * time.Millisecond)
+			defer c.Disk(i).Heal()
+		}
+		harness.WantErr(t, "drain", c.Node(2).Drain(harness.Within(t, 3*time.Minute)), nil)
+		for _, hold := range holds {
+			harness.WantErr(t, "the ownership", hold.Check(), nil)
+		}
+	})
+}
+
 // A busy owner whose disk hangs loses its lease within an election timeout, and is replaced.
 func TestHungDisk_OwnerIsReplaced(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: fixedTimeouts}, func(t *testing.T, c *nodetest.Cluster) {

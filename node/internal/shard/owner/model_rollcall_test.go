@@ -14,7 +14,7 @@ import (
 
 type rollCallRules struct {
 	present func(called, own Position) bool
-	busy    func(called, own Position, lastChange uint64) bool
+	busy    func(called, own Position, priorChange uint64) bool
 	quorum  func([]time.Duration) time.Duration
 }
 
@@ -168,7 +168,6 @@ func TestRollCall_EveryMembership(t *testing.T) {
 	}
 	for name, mutant := range map[string]rollCallRules{
 		"PresentWithAnyLog": {func(called, own Position) bool { return own.Term == called.Term }, PresentBusy, QuorumSince},
-		"BusyWithAnyLog":    {Present, func(called, own Position, _ uint64) bool { return PresentBusy(called, own, 0) }, QuorumSince},
 		"OneAnswerIsEnough": {Present, PresentBusy, func(present []time.Duration) time.Duration {
 			return slices.Sorted(slices.Values(present))[max(len(present)-2, 0)]
 		}},
@@ -192,7 +191,7 @@ func lateQuorum(r rollCallRules) (group, voted uint64, found bool) {
 				for i := range nodes {
 					switch own := (Position{Leader: 1, Term: 1 + voted>>i&1, Last: stored >> i & 1}); {
 					case group>>i&1 == 0:
-					case r.present(called, own), r.busy(called, own, own.Last):
+					case r.present(called, own):
 						present = append(present, 0)
 					default:
 						present = append(present, Unanswered)

@@ -31,10 +31,19 @@ func (p Position) AsBusy() Position {
 // Busy reports whether p is the result of AsBusy.
 func (p Position) Busy() bool { return p.Last < p.Committed }
 
-// PresentBusy is Present for a busy shard, whose logs differ. The replica's log has no change of the
-// membership after the index lastChange.
-func PresentBusy(called, own Position, lastChange uint64) bool {
-	return own.Leader == called.Leader && own.Term == called.Term && lastChange <= called.Committed
+// PresentBusy is Present for a busy shard, whose logs differ. Like a renewal, the call tolerates one
+// change of the membership after the called index; see MayAnswer.
+func PresentBusy(called, own Position, priorChange uint64) bool {
+	return own.Leader == called.Leader && own.Term == called.Term && MayAnswer(called.Committed, priorChange)
+}
+
+// BusyIndex returns the index that the owner of a busy shard calls: its commit index, but never one that
+// includes a change after readAt, the index of its roll. Its log has no such change except at lastChange.
+func BusyIndex(readAt, committed, lastChange uint64) uint64 {
+	if lastChange > readAt {
+		return min(committed, lastChange-1)
+	}
+	return committed
 }
 
 // Unanswered stands for a voter that has answered no roll call.
