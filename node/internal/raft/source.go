@@ -74,11 +74,13 @@ func (c *sourceChoice) choose(next uint64) catchUpSource {
 	case next >= c.logFrom && now.Before(c.logUntil):
 		c.logUntil = now.Add(logElections * c.election())
 		return fromLog
-	case c.phase == noTransfer:
+	// A later index may be the subject's own, if its last acknowledgements were lost. No replica would
+	// then take the offer.
+	case c.phase == noTransfer, c.phase == offering && next > c.subject:
 		c.subject = next
 		c.enterLocked(comparing)
 		return undecided
-	case c.phase == offering && next <= c.subject && !now.Before(c.nextOffer):
+	case c.phase == offering && !now.Before(c.nextOffer):
 		// Dragonboat may ignore an offer. If it gets two at once, it delays the second for ten ticks.
 		c.nextOffer = now.Add(c.election() / 10)
 		return fromState

@@ -32,7 +32,7 @@ func TestSourceChoice(t *testing.T) {
 		"DecisionExpires":          {[]step{logWins, pause, pause}, subject, undecided},
 		"AnotherIsFurtherBehind":   {[]step{logWins}, subject - 1, undecided},
 		"StateIsSmaller":           {[]step{stateWins}, subject, fromState},
-		"AnotherIsLessFarBehind":   {[]step{stateWins}, subject + 1, notYet},
+		"AnotherIsLessFarBehind":   {[]step{stateWins}, subject + 1, undecided},
 		"OneOfferAtATime":          {[]step{stateWins, read}, subject, notYet},
 		"OfferIsRepeated":          {[]step{stateWins, read, pause}, subject, fromState},
 		"OffersAreIgnored":         {[]step{stateWins, pause, pause}, subject, fromLog},

@@ -70,11 +70,13 @@ func TestCatchUp_SendsWhatIsSmaller(t *testing.T) {
 	for name, tt := range map[string]struct {
 		stateMiB, missedMiB int
 		restart, lowDisk    bool
+		acksLost            bool // the replica has more entries than its leader knows
 		wantStates, wantMiB int64
 		within              time.Duration
 	}{
 		"Restarted":    {missedMiB: 4, restart: true, wantStates: 1, wantMiB: 1, within: time.Second},
 		"Partitioned":  {missedMiB: 4, wantStates: 1, wantMiB: 1, within: 2 * time.Second},
+		"AcksLost":     {missedMiB: 4, acksLost: true, wantStates: 1, wantMiB: 1, within: 2 * time.Second},
 		"LargeState":   {stateMiB: 13, missedMiB: 13, restart: true, wantMiB: 18, within: time.Second},
 		"StateRefused": {missedMiB: 4, lowDisk: true, wantStates: 3, wantMiB: 9, within: 15 * time.Second},
 	} {
@@ -84,6 +86,13 @@ func TestCatchUp_SendsWhatIsSmaller(t *testing.T) {
 				away := harness.Others(f.Cluster, owner)[0]
 				for i := range 2 * tt.stateMiB {
 					harness.MustPut(t, f.Node(owner).ShardAt(1), fmt.Sprint(i), string(make([]byte, mib/2)))
+				}
+				if tt.acksLost {
+					f.PartitionOneWay(away, owner)
+					for range 3 {
+						harness.MustPut(t, f.Node(owner).ShardAt(1), "unacknowledged", "")
+						time.Sleep(10 * time.Millisecond)
+					}
 				}
 				comeBack := f.Heal
 				if tt.restart {
