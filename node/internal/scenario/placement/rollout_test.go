@@ -3,6 +3,7 @@
 package placement_test
 
 import (
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -131,6 +132,12 @@ func TestRollout_Failing(t *testing.T) {
 	}
 }
 
+// plans reports whether node i leads the system shard.
+func (f *fleet) plans(i int) bool {
+	leads, _ := harness.Inspect(f.Node(i)).Leads(0)
+	return leads
+}
+
 // The planner moves to a node that has joined after the rollout's first failure, and so has not seen it.
 // Two new nodes must still not become a shard's majority.
 func TestRollout_FailingWithNewPlanner(t *testing.T) {
@@ -140,21 +147,55 @@ func TestRollout_FailingWithNewPlanner(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		f.Kill(first)
 		time.Sleep(10 * time.Second)
-		plans := func(i int) bool {
-			leads, _ := harness.Inspect(f.Node(i)).Leads(0)
-			return leads
-		}
 		planner := f.Add(nil)
-		f.stop(slices.IndexFunc([]int{0, 1, 2}, plans))
+		f.stop(slices.IndexFunc([]int{0, 1, 2}, f.plans))
 		other := f.Add(nil)
 		time.Sleep(time.Minute)
-		if !plans(planner) {
+		if !f.plans(planner) {
 			t.Error("the new node does not lead the system shard")
 		}
 		f.Kill(planner)
 		f.Kill(other)
 		f.wantIntact()
 	})
+}
+
+// The first new node fails just after it became ready, so an old node stops while two more new nodes start.
+// A shard that loses two replicas must not get both new nodes, even if no node has passed the long probation.
+func TestRollout_StopAfterEarlyFailure(t *testing.T) {
+	var cases []lateStop
+	for _, age := range []time.Duration{0, 3 * time.Minute} {
+		for _, seconds := range []time.Duration{6, 0, 20} {
+			cases = append(cases, lateStop{age, seconds * time.Second, false}, lateStop{age, seconds * time.Second, true})
+		}
+	}
+	for _, c := range cases[:harness.Scale(1, len(cases))] {
+		t.Run(fmt.Sprintf("age=%v,delay=%v,planner=%v", c.age, c.delay, c.planner), func(t *testing.T) {
+			runFleet(t, fleetOptions{nodes: 3, shards: 8, ephemeral: true}, c.run)
+		})
+	}
+}
+
+type lateStop struct {
+	age     time.Duration // of the cluster when the rollout begins
+	delay   time.Duration // from the first failure until the next nodes start
+	planner bool          // the stopping node is the planner
+}
+
+func (c lateStop) run(_ *testing.T, f *fleet) {
+	time.Sleep(c.age)
+	first := f.Add(nil)
+	time.Sleep(45 * time.Second)
+	f.Kill(first)
+	time.Sleep(c.delay)
+	doomed := f.grow(2)
+	time.Sleep(2 * time.Second)
+	f.stop(slices.IndexFunc([]int{0, 1, 2}, func(i int) bool { return f.plans(i) == c.planner }))
+	time.Sleep(35 * time.Second)
+	for _, i := range doomed {
+		f.Kill(i)
+	}
+	f.wantIntact()
 }
 
 // The drained nodes of a blue-green rollout take the replicas back when the new nodes stop.
