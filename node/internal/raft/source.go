@@ -47,6 +47,7 @@ type sourceChoice struct {
 	phase     transferPhase
 	deadline  time.Time // of the phases comparing and offering
 	subject   uint64    // the next index of the replica that those phases concern
+	repeated  bool      // the comparison replaces an offer
 	nextOffer time.Time
 	failures  int // of streams, since the last decision for the log
 	// Until logUntil, the log is sent to replicas that need logFrom or a later index.
@@ -74,13 +75,14 @@ func (c *sourceChoice) choose(next uint64) catchUpSource {
 	case next >= c.logFrom && now.Before(c.logUntil):
 		c.logUntil = now.Add(logElections * c.election())
 		return fromLog
-	// A later index may be the subject's own, if its last acknowledgements were lost. No replica would
-	// then take the offer.
-	case c.phase == noTransfer, c.phase == offering && next > c.subject:
+	// If its last acknowledgements were lost, the replica needs a later entry than was compared, and
+	// would never take the offer. The comparison is then repeated once.
+	case c.phase == noTransfer, c.phase == offering && next > c.subject && !c.repeated:
+		c.repeated = c.phase == offering
 		c.subject = next
 		c.enterLocked(comparing)
 		return undecided
-	case c.phase == offering && !now.Before(c.nextOffer):
+	case c.phase == offering && next <= c.subject && !now.Before(c.nextOffer):
 		// Dragonboat may ignore an offer. If it gets two at once, it delays the second for ten ticks.
 		c.nextOffer = now.Add(c.election() / 10)
 		return fromState

@@ -15,6 +15,8 @@ func TestSourceChoice(t *testing.T) {
 		stateWins = func(c *sourceChoice) { c.decide(subject, fromState) }
 		logWins   = func(c *sourceChoice) { c.decide(subject, fromLog) }
 		read      = func(c *sourceChoice) { c.choose(subject) }
+		advances  = func(c *sourceChoice) { c.choose(subject + 1) }
+		winsAgain = func(c *sourceChoice) { c.decide(subject+1, fromState) }
 		streams   = func(c *sourceChoice) { c.beginStream(snapshot) }
 		arrives   = func(c *sourceChoice) { c.beginStream(snapshot)(true) }
 		fails     = func(c *sourceChoice) { c.beginStream(snapshot)(false) }
@@ -33,6 +35,8 @@ func TestSourceChoice(t *testing.T) {
 		"AnotherIsFurtherBehind":   {[]step{logWins}, subject - 1, undecided},
 		"StateIsSmaller":           {[]step{stateWins}, subject, fromState},
 		"AnotherIsLessFarBehind":   {[]step{stateWins}, subject + 1, undecided},
+		"SecondComparison":         {[]step{stateWins, advances, winsAgain}, subject + 1, fromState},
+		"NoThirdComparison":        {[]step{stateWins, advances, winsAgain}, subject + 2, notYet},
 		"OneOfferAtATime":          {[]step{stateWins, read}, subject, notYet},
 		"OfferIsRepeated":          {[]step{stateWins, read, pause}, subject, fromState},
 		"OffersAreIgnored":         {[]step{stateWins, pause, pause}, subject, fromLog},
