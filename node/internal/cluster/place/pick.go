@@ -10,9 +10,11 @@ import (
 // nodes within a tenth of the least load.
 //
 // Full nodes rank after the others. New nodes come next, because a node that has just joined, as in
-// a failing rollout, often disappears with its disk. Unfit nodes rank like new ones. Nodes on which
-// a replica of the shard failed to catch up come last.
+// a failing rollout, often disappears with its disk. Unfit nodes rank like new ones. If one of nodes is
+// young, young and unfit nodes rank after those, because nodes that start together often fail together.
+// Nodes on which a replica of the shard failed to catch up come last.
 func (p *plan) pick(s int, nodes []int) int {
+	besideYoung := p.anyYoung(nodes)
 	rank := func(n int) int {
 		r := p.inZone(nodes, p.nodes[n].zone)
 		if p.full(n) {
@@ -21,8 +23,11 @@ func (p *plan) pick(s int, nodes []int) int {
 		if p.nodes[n].New || p.nodes[n].Unfit {
 			r += 2 * (len(nodes) + 1)
 		}
+		if besideYoung && (p.nodes[n].Young || p.nodes[n].Unfit) {
+			r += 2 * (len(nodes) + 1)
+		}
 		if p.isSlow(s, n) {
-			r += 4 * (len(nodes) + 1)
+			r += 6 * (len(nodes) + 1)
 		}
 		return r
 	}
@@ -117,4 +122,8 @@ func (p *plan) cost(s, n int) uint64 {
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return (x ^ x>>31) / uint64(p.nodes[n].Weight)
+}
+
+func (p *plan) anyYoung(nodes []int) bool {
+	return slices.ContainsFunc(nodes, func(n int) bool { return p.nodes[n].Young })
 }

@@ -9,6 +9,7 @@ type Node struct {
 	// lost replica, but gets no replica that another node could keep, and none beside a single
 	// healthy replica.
 	New    bool
+	Young  bool // ephemeral and only just started, whereas all nodes are New for a new planner or cluster
 	Brief  bool // Away only briefly: keeps its replicas, whichever other node leaves
 	Unfit  bool // has a lasting fault: gets no replicas for balance, and others only as a last resort
 	NoRoom bool // its disk is nearly full: keeps its replicas and gets none

@@ -125,7 +125,7 @@ func (r rescue) rescueShard(s int) {
 	if r.endangered(s, old) {
 		least = stopsForNow
 	}
-	nodes := r.replaceWhile(s, old, r.pickMixedAges, func(nodes []int) bool { return r.suffering(s, nodes, least) > 0 })
+	nodes := r.replaceWhile(s, old, r.pick, func(nodes []int) bool { return r.suffering(s, nodes, least) > 0 })
 	for len(nodes) > minRescued && (r.inNeed(s, nodes) || r.suffering(s, nodes, least) > 1) {
 		nodes = r.withoutWorst(s, nodes)
 		if len(nodes)%2 == 0 {
@@ -154,6 +154,7 @@ func (r rescue) rebuild(s int) {
 	case len(r.stops.Unproven) == 0:
 		// This is an ordinary replacement, which the function Next plans.
 		return
+	case r.anyYoung(rest) && !r.nodes[n].Young: // The youngest node would be of the same age as a replica's.
 	case r.nodes[n].New:
 		n = r.pickYoungest(s, rest)
 	}
@@ -172,24 +173,6 @@ func (r rescue) pickYoungest(s int, nodes []int) int {
 		}
 	}
 	return -1
-}
-
-// pickMixedAges is pick, but avoids a second young ephemeral node in the layout. Node.New does not
-// suffice for that, because all nodes are New in a cluster's first minutes and for a new planner.
-func (r rescue) pickMixedAges(s int, nodes []int) int {
-	young := func(n int) bool { return r.presence(n).Young && r.presence(n).Ephemeral && r.lossOf(s, n) == noLoss }
-	best := r.pick(s, nodes)
-	if best < 0 || !young(best) || !slices.ContainsFunc(nodes, young) {
-		return best
-	}
-	taken := slices.Clone(nodes)
-	for n := best; n >= 0; n = r.pick(s, taken) {
-		if !r.presence(n).Young && !r.nodes[n].Unfit && !r.isSlow(s, n) {
-			return n
-		}
-		taken = append(taken, n)
-	}
-	return best
 }
 
 // replaceWhile replaces the worst replica for as long as that is needed and pick finds a node.

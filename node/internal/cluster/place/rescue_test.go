@@ -11,6 +11,7 @@ func TestRescue(t *testing.T) {
 	for name, tt := range map[string]struct {
 		layout, spare, voters                         string
 		stopping, down, gone, lagging, drained, young string
+		started                                       string // seconds ago; all nodes are then New
 		ephemeral                                     bool
 		want                                          string // sorted; empty for no move
 	}{
@@ -31,6 +32,8 @@ func TestRescue(t *testing.T) {
 		"LostIsLeftToNext":     {layout: "abc", spare: "de", gone: "a", drained: "d"},
 		"LostToProven":         {layout: "abc", spare: "def", gone: "a", young: "fd", want: "bce"},
 		"LostToYoungest":       {layout: "abc", spare: "def", gone: "a", young: "bfed", want: "bcf"},
+		"StopBesideYoung":      {layout: "abc", spare: "defgh", stopping: "a", started: "bdefh", ephemeral: true, want: "bcg"},
+		"LostBesideYoung":      {layout: "abc", spare: "def", gone: "a", young: "bfed", started: "bfe", want: "bcd"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			in := Input{Replicas: 3, Moves: 1, Shards: []Shard{{Nodes: strings.Split(tt.layout, ""), Voters: strings.Split(tt.voters, "")}}}
@@ -41,6 +44,7 @@ func TestRescue(t *testing.T) {
 			for id := range strings.SplitSeq(tt.layout+tt.spare, "") {
 				among := func(ids string) bool { return strings.Contains(ids, id) }
 				n := Node{ID: id, State: Away} // as a new planner sees every node
+				n.New, n.Young = tt.started != "", among(tt.started)
 				switch {
 				case among(tt.gone):
 					n.State = Gone

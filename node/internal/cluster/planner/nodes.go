@@ -40,7 +40,12 @@ func (p *Planner) knownNodes(m *topology.Map, used, votes map[string]bool) (all 
 		case x.Drains || ineligible:
 			state = place.Leaving
 		}
-		all[x.ID] = place.Node{ID: x.ID, Zone: x.Zone, Weight: max(int(x.Weight), 1), State: state, New: x.Shaky, Unfit: fitness.UnfitForShards(x), NoRoom: x.Low}
+		stays := alive[x.ID] && !x.Leaves
+		young := x.Shaky || p.peers.KnownUptime(x.ID) < peer.Probation
+		all[x.ID] = place.Node{
+			ID: x.ID, Zone: x.Zone, Weight: max(int(x.Weight), 1), State: state,
+			New: x.Shaky, Young: x.Ephemeral && stays && young, Unfit: fitness.UnfitForShards(x), NoRoom: x.Low,
+		}
 	}
 	for id, x := range all {
 		if m.Removed[id] && !alive[id] {

@@ -190,7 +190,9 @@ func (c lateStop) run(_ *testing.T, f *fleet) {
 	time.Sleep(c.delay)
 	doomed := f.grow(2)
 	time.Sleep(2 * time.Second)
-	f.stop(slices.IndexFunc([]int{0, 1, 2}, func(i int) bool { return f.plans(i) == c.planner }))
+	old := []int{0, 1, 2}
+	f.Await("an old node to plan", func() bool { return slices.ContainsFunc(old, f.plans) })
+	f.stop(slices.IndexFunc(old, func(i int) bool { return f.plans(i) == c.planner }))
 	time.Sleep(35 * time.Second)
 	for _, i := range doomed {
 		f.Kill(i)
