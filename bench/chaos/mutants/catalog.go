@@ -122,7 +122,7 @@ func testedSleepMutants() []mutant {
 		to:   "owner.PresentBusy(r.at, at, rep.raft.LastChange(shard, rep.ID))",
 	}, {
 		name: "busy-roll-is-never-replaced", pkg: shard,
-		testPkg: scenarios, run: "TestSlowDisks_MovesKeepOwners", check: "the ownership",
+		testPkg: shard, run: "TestBusyRoll_Update", check: "got the roll",
 		from: "r != nil && r.at.Committed >= changed",
 		to:   "r != nil",
 	}, {

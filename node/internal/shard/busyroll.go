@@ -36,23 +36,24 @@ func (o *Ownership) openBusyRoll(ctx context.Context) {
 	}
 }
 
-// updateBusyRoll takes the voters that were read after the position. It replaces a roll only after a
-// change of the membership, because the answers in flight are lost.
+// updateBusyRoll takes the voters that were read after the position.
 func (o *Ownership) updateBusyRoll(at owner.Position, members owner.Members) {
-	rep := o.replica
 	at.Committed = max(at.Committed, members.Change) // The read may include a later change.
-	next := o.newRoll(at, members)
-	if next == nil {
-		return
+	if next := o.newRoll(at, members); next != nil {
+		o.replica.busy.update(next, members.Change, o.raft.LastChange(o.local.ID, o.replica.ID))
 	}
-	changed := members.Change
-	if last := o.raft.LastChange(o.local.ID, rep.ID); last <= at.Committed {
-		changed = max(changed, last) // The voters also count a change that was rejected.
+}
+
+// update replaces the roll only if next includes a later membership change, because the answers in
+// flight are lost. changed is the index of next's membership, and lastChange is that of the owner's log.
+func (b *busyRoll) update(next *roll, changed, lastChange uint64) {
+	if lastChange <= next.at.Committed {
+		changed = max(changed, lastChange) // The voters also count a change that was rejected.
 	}
 	for {
-		r := rep.busy.roll.Load()
+		r := b.roll.Load()
 		current := r != nil && r.at.Committed >= changed
-		if current || rep.busy.roll.CompareAndSwap(r, next) {
+		if current || b.roll.CompareAndSwap(r, next) {
 			return
 		}
 	}
