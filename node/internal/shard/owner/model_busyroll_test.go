@@ -3,7 +3,6 @@
 package owner
 
 import (
-	"math/bits"
 	"testing"
 	"time"
 )
@@ -72,7 +71,6 @@ func lateBusyQuorum(r busyRules) (g changingGroup, found bool) {
 // mayHaveElected reports whether the votes can have made a leader. Once the second change is committed,
 // any set of nodes may have become the electorate.
 func (g changingGroup) mayHaveElected() bool {
-	majority := func(set, of uint64) bool { return 2*bits.OnesCount64(set&of) > bits.OnesCount64(of) }
 	afterFirst := majority(g.voted, g.next) || majority(g.storedSecond, g.next)
 	return majority(g.voted, g.voters) || majority(g.storedFirst, g.voters) && afterFirst
 }

@@ -178,13 +178,15 @@ func TestRollCall_EveryMembership(t *testing.T) {
 	}
 }
 
+// majority reports whether set has more than half of group. Both are bit masks.
+func majority(set, group uint64) bool { return 2*bits.OnesCount64(set&group) > bits.OnesCount64(group) }
+
 // lateQuorum searches for a roll call that succeeds after an election. Sets of nodes are bit masks.
 // Once a majority has stored a change, any set of nodes may have become the electorate.
 func lateQuorum(r rollCallRules) (group, voted uint64, found bool) {
 	const nodes = 5
 	called := Position{Leader: 1, Term: 1}
 	for group = 1; group < 1<<nodes; group++ {
-		majority := func(set uint64) bool { return 2*bits.OnesCount64(set&group) > bits.OnesCount64(group) }
 		for stored := range uint64(1 << nodes) {
 			for voted = 1; voted < 1<<nodes; voted++ {
 				var present []time.Duration
@@ -197,7 +199,7 @@ func lateQuorum(r rollCallRules) (group, voted uint64, found bool) {
 						present = append(present, Unanswered)
 					}
 				}
-				if (majority(voted) || majority(stored)) && r.quorum(present) != Unanswered {
+				if (majority(voted, group) || majority(stored, group)) && r.quorum(present) != Unanswered {
 					return group, voted, true
 				}
 			}
