@@ -9,7 +9,7 @@ import (
 // is stopping cannot wait for that.
 type Presence struct {
 	Running   bool
-	Young     bool // the process has only just started
+	New       bool // sets Node.New if the node still counts as Away
 	Stopping  bool // the process is running, and waits until its shards can do without it
 	Ephemeral bool // the node's replicas end with its process
 	Reserve   bool // the node is Leaving only because of a drain, and takes replicas as a last resort
@@ -57,7 +57,7 @@ func Rescue(in Input, stops Stops) []Move {
 	for i := range in.Nodes {
 		switch n, now := &in.Nodes[i], stops.Nodes[in.Nodes[i].ID]; {
 		case now.Running && n.State == Away:
-			n.State, n.New = Usable, n.New || now.Young
+			n.State, n.New = Usable, n.New || now.New
 		case !now.Running && n.State != Gone:
 			n.State = Away
 		}

@@ -40,7 +40,7 @@ func (p *Planner) knownNodes(m *topology.Map, used, votes map[string]bool) (all 
 		case x.Drains || ineligible:
 			state = place.Leaving
 		}
-		stays := alive[x.ID] && !x.Leaves
+		stays := alive[x.ID] && !x.Leaves // Unlike peer.Staying, this includes a suspect.
 		young := x.Shaky || p.peers.KnownUptime(x.ID) < peer.Probation
 		all[x.ID] = place.Node{
 			ID: x.ID, Zone: x.Zone, Weight: max(int(x.Weight), 1), State: state,

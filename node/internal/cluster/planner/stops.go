@@ -59,7 +59,7 @@ func (p *Planner) presences(nodes []place.Node, m *topology.Map) map[string]plac
 		running := known && peer.Up(x) && !x.Stalled
 		all[n.ID] = place.Presence{
 			Running: running, Stopping: running && x.Leaves, Ephemeral: x.Ephemeral,
-			Young:   p.age(n.ID) < peer.Probation || !peer.Healthy(x),
+			New:     p.age(n.ID) < peer.Probation || !peer.Healthy(x),
 			Reserve: x.Drains && !x.NoReplicas && !m.Removed[n.ID],
 		}
 	}
