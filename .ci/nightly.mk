@@ -13,11 +13,15 @@ SOAK  ?= 13m
 releases  := $(shell cut -d ' ' -f 1 .ci/releases)
 scenarios := cluster locks ownership placement process records recovery
 
+# These ranges divide a test's seeds by their last digit.
+seed_digits := 0-3 4-6 7-9
+
 kinds := \
 	mixed-upgrades mixed-recovery mixed-rest mixed-programs $(releases:%=released-%) \
 	lab $(releases:%=lab-%) $(LASTING:%=lasting-%) \
 	virtual virtual-lasting virtual-work virtual-asleep virtual-rest mutants \
-	sick-work sick-crashes sick-crashes-rest sick-disks sick-rest $(scenarios:%=scenario-%) scenario-moves scenario-own \
+	sick-work sick-crashes sick-crashes-rest sick-disks sick-rest $(scenarios:%=scenario-%) \
+	$(seed_digits:%=scenario-moves-%) scenario-own-0 scenario-own-1 \
 	model-walks model-rest deep-programs deep-public deep-rest \
 	race-0 race-1 fuzz newest newest-quick modules soak \
 	deploying kubernetes kubernetes-rest etcd proxy browser benchmarks
@@ -119,11 +123,11 @@ sick-rest:
 $(scenarios:%=scenario-%): scenario-%:
 	$(deep) node/internal/scenario/$* -skip '$(move_tests)'
 
-scenario-moves:
-	$(deep) node/internal/scenario/placement -run '$(move_tests)'
+$(seed_digits:%=scenario-moves-%): scenario-moves-%:
+	$(deep) node/internal/scenario/placement -run '$(move_tests)/[$*]$$'
 
-# scenario-process has time for only half of this test's 200 random faults.
-scenario-own:
+# scenario-process has time for only a third of this test's 200 random faults.
+scenario-own-0 scenario-own-1:
 	$(deep) node/internal/scenario/process -run ^TestProcesses_Own
 
 model-walks:

@@ -166,7 +166,7 @@ func TestProcesses_Own(t *testing.T) {
 		}
 	}
 	w.untilAllWorked()
-	for round := range harness.Scale(harness.UnderRace(4, 2), 100) {
+	for round := range harness.Scale(harness.UnderRace(4, 2), 68) {
 		i := rand.IntN(len(w.lives))
 		if round < 4 { // Most workers have no replicas yet.
 			i = w.anyOwner()
