@@ -7,7 +7,10 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
+	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/raftio"
+
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // A Replica identifies a replica that has a log here.
@@ -46,7 +49,7 @@ func (h *Host) Erase(ctx context.Context, shard, replica uint64) error {
 		return err
 	}
 	h.files.started.Delete(Replica{shard, replica})
-	if err := h.removeData(shard, replica); err != nil {
+	if err := h.removeOnceUnloaded(ctx, shard, replica); err != nil {
 		return err
 	}
 	h.starting.Lock()
@@ -61,12 +64,9 @@ func (h *Host) wasErased(id Replica) bool {
 	return erased
 }
 
-// markIfErased restores dragonboat's mark for an erased replica that is about to be started. Dragonboat
+// markErased restores dragonboat's mark for an erased replica that is about to be started. Dragonboat
 // then refuses the replica, also after a restart.
-func (h *Host) markIfErased(id Replica) error {
-	if !h.wasErased(id) {
-		return nil
-	}
+func (h *Host) markErased(id Replica) error {
 	fs, dir := h.c.FS, h.dirOf(id)
 	if err := errors.Join(fs.MkdirAll(dir, 0o700), syncDir(fs, filepath.Dir(dir)), syncDir(fs, h.snapshots)); err != nil {
 		return err
@@ -83,8 +83,7 @@ func (h *Host) needsNoSnapshot(shard, replica, index uint64) bool {
 	return h.c.Log.Committed(shard, replica) >= index || h.wasErased(Replica{shard, replica})
 }
 
-// awaitClosed waits until a replica's machine is closed. By then dragonboat has unloaded the replica,
-// and the machine has applied its last entries.
+// awaitClosed waits until a replica's machine is closed. By then the machine has applied its last entries.
 func (h *Host) awaitClosed(ctx context.Context, id Replica) error {
 	h.mu.RLock()
 	m := h.stopped[id]
@@ -104,6 +103,21 @@ func (h *Host) awaitClosed(ctx context.Context, id Replica) error {
 	defer h.mu.Unlock()
 	delete(h.stopped, id)
 	return nil
+}
+
+// removeOnceUnloaded is removeData for a replica that a worker of dragonboat may still list. A worker
+// counts its reference only after it has listed a new replica, so an early stop can close the machine
+// first. That worker does not run the stopped replica, and drops it in its next round.
+func (h *Host) removeOnceUnloaded(ctx context.Context, shard, replica uint64) error {
+	for {
+		err := h.removeData(shard, replica)
+		if !errors.Is(err, dragonboat.ErrShardNotStopped) {
+			return err
+		}
+		if !syncx.Sleep(ctx, h.tick) {
+			return ctx.Err()
+		}
+	}
 }
 
 // removeData removes a replica's data, and turns a panic about dragonboat's files into an error.

@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -19,7 +20,12 @@ func TestHost_Erase_LeavesNothing(t *testing.T) {
 		leavesNothing(t, func(h *Host) error { return h.Erase(t.Context(), 2, FirstJoined) })
 	})
 	t.Run("LogOnly", func(t *testing.T) {
-		leavesNothing(t, func(h *Host) error { return h.c.Log.RemoveNodeData(2, FirstJoined) })
+		leavesNothing(t, func(h *Host) error {
+			if err := h.AwaitStopped(t.Context(), Replica{2, FirstJoined}); err != nil {
+				return err
+			}
+			return h.c.Log.RemoveNodeData(2, FirstJoined)
+		})
 	})
 }
 
@@ -73,6 +79,37 @@ func TestHost_Erase_RemovesDirectory(t *testing.T) {
 	}
 	if err := h.Start(shard, FirstJoined, nil, false); !errors.Is(err, ErrErased) {
 		t.Errorf("start the erased replica: got %v, want %v", err, ErrErased)
+	}
+}
+
+// Dragonboat may close a replica's machine before all of its workers have unloaded the replica.
+func TestHost_Erase_WaitsUntilUnloaded(t *testing.T) {
+	h, _, end := openHost(t, t.TempDir(), uuid.NewString(), false)
+	defer end()
+	h.replicas[1].machine.closed.Fire()
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	if err := h.Erase(ctx, 1, 1); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("erase a loaded replica: got %v, want %v", err, context.DeadlineExceeded)
+	}
+	if err := h.Stop(1); err != nil {
+		t.Fatal(err)
+	}
+	if err := h.Erase(t.Context(), 1, 1); err != nil {
+		t.Errorf("erase a replica that is being unloaded: %v", err)
+	}
+	if found, err := h.Found(); err != nil || len(found) != 0 {
+		t.Errorf("got the logs %v, %v, want none", found, err)
+	}
+}
+
+// A late worker of dragonboat may list a replica even after Erase.
+func TestHost_Start_ErasedButLoaded(t *testing.T) {
+	h, _, end := openHost(t, t.TempDir(), uuid.NewString(), false)
+	defer end()
+	h.erased.Store(Replica{1, 1}, nil)
+	if err := h.Start(1, 1, nil, false); !errors.Is(err, ErrErased) {
+		t.Errorf("got %v, want %v", err, ErrErased)
 	}
 }
 

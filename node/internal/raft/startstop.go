@@ -16,8 +16,8 @@ import (
 // bootstrap plan. A replica that joins a group (see FirstJoined) needs no members and waits until
 // the group adds it. known means that the replica ran here before, so its log must exist.
 //
-// Start returns ErrBusy if the shard's former replica here is not unloaded yet, and ErrErased after
-// Erase.
+// Start returns ErrBusy if the shard still runs here or the same replica is not unloaded yet, and
+// ErrErased after Erase.
 func (h *Host) Start(shard, replica uint64, members map[uint64]string, known bool) (err error) {
 	h.starting.Lock()
 	defer h.starting.Unlock()
@@ -25,8 +25,9 @@ func (h *Host) Start(shard, replica uint64, members map[uint64]string, known boo
 		return ErrClosed
 	}
 	defer h.long.Done()
-	if err := h.markIfErased(Replica{shard, replica}); err != nil {
-		return fmt.Errorf("start shard %d: %w", shard, err)
+	if h.wasErased(Replica{shard, replica}) {
+		err := h.markErased(Replica{shard, replica})
+		return fmt.Errorf("start shard %d: %w", shard, errors.Join(ErrErased, err))
 	}
 	defer h.files.entered(Replica{shard, replica})()
 	defer func() {
