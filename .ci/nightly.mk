@@ -22,7 +22,7 @@ kinds := \
 	virtual virtual-lasting virtual-work virtual-asleep virtual-rest mutants \
 	sick-work sick-crashes sick-crashes-rest sick-disks sick-rest $(scenarios:%=scenario-%) \
 	$(seed_digits:%=scenario-moves-%) scenario-own-0 scenario-own-1 \
-	model-walks model-rest deep-programs deep-public deep-rest \
+	model-walks model-rest deep-programs deep-public deep-log deep-rest \
 	race-0 race-1 fuzz newest newest-quick modules soak \
 	deploying kubernetes kubernetes-rest etcd proxy browser benchmarks
 
@@ -137,7 +137,7 @@ model-rest:
 	$(deep) node/internal/shard/owner -skip ^TestModel_Walks
 
 # These packages and tests have kinds of their own.
-covered := bench/chaos $(addprefix node/internal/,compat shard/owner scenario/sick $(scenarios:%=scenario/%))
+covered := bench/chaos $(addprefix node/internal/,compat raft/raftlog shard/owner scenario/sick $(scenarios:%=scenario/%))
 module_tests := ^Test(Beside|Embedding_Replacements)
 proxy_tests  := ^TestRolloutBehindHAProxy
 
@@ -150,6 +150,9 @@ deep-programs:
 
 deep-public:
 	$(deep_tests) $$($(packages) | grep -vE '$(programs)|/internal/')
+
+deep-log:
+	$(deep) node/internal/raft/raftlog
 
 deep-rest:
 	$(deep_tests) $$($(packages) | grep -vE '$(programs)' | grep /internal/)

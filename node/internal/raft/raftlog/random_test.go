@@ -27,6 +27,7 @@ func nightly(n, more int) int {
 
 // The store matches the model after any operations and any number of reopenings.
 func TestLog_Random(t *testing.T) {
+	t.Parallel()
 	eachStore(t, func(t *testing.T, s *store) {
 		steps := nightly(underRace(5000, 2000), 1_000_000)
 		if _, ours := s.ILogDB.(*Log); !ours {
@@ -59,6 +60,7 @@ func TestLog_Random(t *testing.T) {
 //
 // See https://github.com/etcd-io/etcd/issues/13766.
 func TestLog_Crashes(t *testing.T) {
+	t.Parallel()
 	first, _ := strconv.ParseUint(os.Getenv("OARLOCK_SEED"), 10, 64) // zero outside the nightly run
 	for seed := range uint64(nightly(underRace(200, 40), 10_000)) {
 		r := rand.New(rand.NewPCG(first+seed, 1))
