@@ -39,13 +39,34 @@ func (a *anchor) contradicts(m *pb.Message) bool {
 	return previous.Term != 0 && conflicts(previous) || slices.ContainsFunc(m.Entries, conflicts)
 }
 
-// differs reports whether the receiver of m has another proposal under the index and term of e.
+// differs reports whether the receiver of the append m has another entry in place of the proposal e,
+// which the leader cannot replace: an entry of the same term, or a committed entry.
 func (h *Host) differs(m *pb.Message, e pb.Entry) bool {
 	if e.Key == 0 {
 		return false
 	}
+	committed := h.c.Log.CommittedBy(m.ShardID, m.To, e.Index, m.Term) // first, so that the entry is final
 	ours := h.c.Log.EntryAt(m.ShardID, m.To, e.Index)
-	return ours.Term == e.Term && ours.Key != e.Key
+	if ours.Term == e.Term {
+		return ours.Key != e.Key
+	}
+	return committed && ours.Term != 0
+}
+
+// voterDiffers reports whether the vote m comes from another history than the candidate's. The log may
+// change between the reads, which at worst costs this vote.
+func voterDiffers(log raftnet.EntryReader, m *pb.Message) bool {
+	theirs := raftnet.NamedEntry(m)
+	ours := log.EntryAt(m.ShardID, m.To, theirs.Index)
+	switch ours.Term {
+	case 0:
+		return false
+	case theirs.Term:
+		return ours.Key != theirs.Key
+	}
+	// In a single history, a term begins at the same index in all logs.
+	last := log.EntryAt(m.ShardID, m.To, log.Last(m.ShardID, m.To))
+	return last.Term == theirs.Term
 }
 
 // reusesTerm reports whether m is an append from a leader whose history has other entries in the same term.
@@ -100,7 +121,7 @@ func (h *Host) diverged(m pb.Message) bool {
 		return true
 	}
 	if raftnet.IsVote(&m) { // A vote does not show which of the two histories the majority has.
-		return h.differs(&m, raftnet.NamedEntry(&m))
+		return voterDiffers(h.c.Log, &m)
 	}
 	differs := a.contradicts(&m) || h.reusesTerm(&m)
 	if differs && !a.diverged.Swap(true) {

@@ -132,6 +132,31 @@ func TestLog_CommitBehindSnapshot(t *testing.T) {
 	}
 }
 
+func TestLog_CommittedBy(t *testing.T) {
+	l, db := openLog(t, vfs.NewMem())
+	defer db.Close()
+	if err := l.SaveRaftState([]pb.Update{up(1, pb.State{Term: 2, Commit: 6}, entries(1, 9, 1))}, 1); err != nil {
+		t.Fatal(err)
+	}
+	if err := l.SaveSnapshots([]pb.Update{{ShardID: 1, ReplicaID: 2, Snapshot: snapshot(3, 1)}}); err != nil {
+		t.Fatal(err)
+	}
+	for name, tt := range map[string]struct {
+		index, term uint64
+		want        bool
+	}{
+		"InSnapshot":  {index: 3, term: 2},
+		"Uncommitted": {index: 7, term: 2},
+		"EarlierTerm": {index: 6, term: 1},
+		"SameTerm":    {index: 6, term: 2, want: true},
+		"LaterTerm":   {index: 4, term: 3, want: true},
+	} {
+		if got := l.CommittedBy(1, 2, tt.index, tt.term); got != tt.want {
+			t.Errorf("%s: got %t, want %t", name, got, tt.want)
+		}
+	}
+}
+
 // A leader tells a replica of its removal only once the leader cannot forget the removal in a
 // crash. This also holds if the removal was already in the leader's log at startup. Other replicas
 // are told immediately.

@@ -66,6 +66,7 @@ func TestRestoredMajority_SameTerm(t *testing.T) {
 		elects, leaderless bool
 		snapshotEntries    uint64
 		keepsRunning       bool // the third node, behind a partition
+		earlier            int  // lost writes before the term, which thus begins at a later index
 	}{
 		"ShorterLog":           {kept: 5},
 		"LongerLog":            {kept: 2 * lost},
@@ -73,7 +74,9 @@ func TestRestoredMajority_SameTerm(t *testing.T) {
 		"LaterLeaderEqualLogs": {kept: lost, elects: true},
 		"CompactedLog":         {kept: 2, snapshotEntries: 10},
 		"NeverRestarted":       {kept: 2 * lost, keepsRunning: true},
+		"RunningShiftedTerm":   {kept: 5, keepsRunning: true, earlier: lost},
 		"NoLeader":             {kept: 5, leaderless: true},
+		"NoLeaderShiftedTerm":  {kept: 5, leaderless: true, earlier: lost},
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Run(t, 3, &nodetest.Options{Env: hideHashes, SnapshotEntries: x.snapshotEntries}, func(t *testing.T, c *nodetest.Cluster) {
@@ -95,6 +98,9 @@ func TestRestoredMajority_SameTerm(t *testing.T) {
 					}
 				}
 				first, second := c.Clone(0), c.Clone(1)
+				for range x.earlier {
+					harness.MustPut(t, c.Node(0).ShardAt(1), "k0", "lost")
+				}
 				reach(term, 0, 1)
 				for range lost {
 					harness.MustPut(t, c.Node(0).ShardAt(1), "k0", "lost")
