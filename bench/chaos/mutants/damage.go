@@ -25,7 +25,11 @@ func damageMutants() []mutant {
 		to:   "",
 	}, {
 		name: "other-history-gets-votes", pkg: host, testPkg: scenarios, run: "TestRestoredMajority_SameTerm", check: "get k0",
-		from: "return h.differs(&m, raftnet.NamedEntry(&m))",
+		from: "return voterDiffers(h.c.Log, &m)",
 		to:   "return false",
+	}, {
+		name: "shifted-term-counts", pkg: host, testPkg: scenarios, run: "TestRestoredMajority_SameTerm", check: "not to count",
+		from: "return committed && ours.Term != 0",
+		to:   "return committed && false",
 	}}
 }
