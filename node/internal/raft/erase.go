@@ -64,14 +64,20 @@ func (h *Host) wasErased(id Replica) bool {
 	return erased
 }
 
-// markErased restores dragonboat's mark for an erased replica that is about to be started. Dragonboat
+// markIfErased restores dragonboat's mark for an erased replica that is about to be started. Dragonboat
 // then refuses the replica, also after a restart.
-func (h *Host) markErased(id Replica) error {
+func (h *Host) markIfErased(id Replica) error {
+	if !h.wasErased(id) {
+		return nil
+	}
 	fs, dir := h.c.FS, h.dirOf(id)
 	if err := errors.Join(fs.MkdirAll(dir, 0o700), syncDir(fs, filepath.Dir(dir)), syncDir(fs, h.snapshots)); err != nil {
 		return err
 	}
-	if err := h.removeData(id.Shard, id.ID); err != nil {
+	switch err := h.removeData(id.Shard, id.ID); {
+	case errors.Is(err, dragonboat.ErrShardNotStopped): // See removeOnceUnloaded.
+		return ErrErased
+	case err != nil:
 		return err
 	}
 	h.erased.Delete(id)

@@ -25,9 +25,8 @@ func (h *Host) Start(shard, replica uint64, members map[uint64]string, known boo
 		return ErrClosed
 	}
 	defer h.long.Done()
-	if h.wasErased(Replica{shard, replica}) {
-		err := h.markErased(Replica{shard, replica})
-		return fmt.Errorf("start shard %d: %w", shard, errors.Join(ErrErased, err))
+	if err := h.markIfErased(Replica{shard, replica}); err != nil {
+		return fmt.Errorf("start shard %d: %w", shard, err)
 	}
 	defer h.files.entered(Replica{shard, replica})()
 	defer func() {
