@@ -69,8 +69,8 @@ func voterDiffers(log raftnet.EntryReader, m *pb.Message) bool {
 	return last.Term == theirs.Term
 }
 
-// reusesTerm reports whether m is an append from a leader whose history has other entries in the same term.
-// Only an append that overlaps the replica's log needs a read.
+// reusesTerm reports whether m is an append from a leader whose history has other entries in the same term,
+// or in place of committed entries. Only an append that overlaps the replica's log needs a read.
 func (h *Host) reusesTerm(m *pb.Message) bool {
 	if m.Type != pb.Replicate {
 		return false

@@ -10,7 +10,7 @@ import pb "github.com/lni/dragonboat/v4/raftpb"
 // entry. Both use fields that dragonboat ignores in these messages, and so do older releases.
 
 // NamedEntry returns the entry of the sender's log that an append or a vote names, without its command.
-// The key is zero if it is unknown, or if the entry is not a proposal.
+// The key is zero if the entry is not a proposal. A vote's key is exact, but an append may omit the key.
 func NamedEntry(m *pb.Message) pb.Entry {
 	return pb.Entry{Index: m.LogIndex, Term: m.LogTerm, Key: m.HintHigh}
 }
