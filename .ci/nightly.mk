@@ -12,6 +12,7 @@ SOAK  ?= 13m
 
 releases  := $(shell cut -d ' ' -f 1 .ci/releases)
 scenarios := cluster locks ownership placement process records recovery
+quarters  := 0 1 2 3
 
 # These ranges divide a test's seeds by their last digit.
 seed_digits := 0-3 4-6 7-9
@@ -23,7 +24,7 @@ kinds := \
 	sick-work sick-crashes sick-crashes-rest sick-disks sick-rest $(scenarios:%=scenario-%) \
 	$(seed_digits:%=scenario-moves-%) scenario-own-0 scenario-own-1 \
 	model-walks model-rest deep-programs deep-public deep-log deep-rest \
-	race-0 race-1 fuzz newest newest-quick modules soak \
+	$(quarters:%=race-%) race-rest fuzz newest newest-quick modules soak \
 	deploying kubernetes kubernetes-rest etcd proxy browser benchmarks
 
 .PHONY: list $(kinds)
@@ -159,11 +160,11 @@ deep-rest:
 
 # Other builds
 
-race-0:
-	.ci/race all 0
+$(quarters:%=race-%): race-%:
+	.ci/race all $*
 
-race-1:
-	.ci/race all 1
+race-rest:
+	.ci/race all rest
 	. .ci/raceflags.sh && .ci/gotest node/fence/sqltest "$${race_flags[@]}" ./...
 
 fuzz:
