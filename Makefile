@@ -72,11 +72,12 @@ nightly-%: ## one kind; ROUNDS multiplies its seeds, and SEED repeats a run
 repeat: ## the whole suite RUNS times in a row, about 7 minutes each
 	.ci/repeat $(RUNS)
 
+# By default, Go may spend a minute on minimizing one new input, which leaves no time for fuzzing.
 fuzz: ## each fuzz target for FUZZTIME
 	@set -e; targets=$$(git grep --untracked -oE '^func Fuzz[A-Za-z0-9_]+' -- '*_test.go'); \
 	echo "$$targets" | while read -r file name; do \
 		echo "$${file%/*} $$name"; \
-		$(GO) -C "$${file%/*}" test -tags integration -run "^$$name\$$" -fuzz "^$$name\$$" -fuzztime $(FUZZTIME); \
+		$(GO) -C "$${file%/*}" test -tags integration -run "^$$name\$$" -fuzz "^$$name\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 100x; \
 	done
 
 ci: ## what a change must pass

@@ -167,8 +167,9 @@ race-rest:
 	.ci/race all rest
 	. .ci/raceflags.sh && .ci/gotest node/fence/sqltest "$${race_flags[@]}" ./...
 
+# Go 1.26 sometimes reports the end of the time as a failure (go.dev/issue/75804).
 fuzz:
-	$(MAKE) fuzz FUZZTIME=10s
+	.ci/newest-go $(MAKE) fuzz FUZZTIME=10s
 
 newest:
 	.ci/newest-go .ci/gotest . ./...
