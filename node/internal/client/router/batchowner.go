@@ -53,8 +53,10 @@ func (s *Set) HandleNodeBatch(ctx context.Context, q *wire.NodeBatchRequest) (wi
 	}
 	// A shard is slow only beside a faster one, because collecting may cost the caller a round trip.
 	patience := max(s.pacer.Patience(), 2*fastest)
-	// An operation waits for the entry in flight, and then for its own.
-	soon, cancel := context.WithTimeout(ctx, min(2*patience, s.rt.AttemptTimeout()/2))
+	// An operation waits for the entry in flight, and then for its own. Each entry may wait for the sync
+	// in progress as well as its own, which uses up the patience. Half an entry is the margin.
+	wait := 2*patience + fastest/2
+	soon, cancel := context.WithTimeout(ctx, min(wait, s.rt.AttemptTimeout()/2))
 	defer cancel()
 	for _, b := range batches {
 		if b.pace() <= patience {

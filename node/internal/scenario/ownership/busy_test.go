@@ -129,14 +129,13 @@ func TestBusy_AllShardsSlow(t *testing.T) {
 	runOneOwner(t, func(t *testing.T, c *nodetest.Cluster, _ *harness.Gate) {
 		c.Disk(0).Slow(30 * time.Millisecond)
 		c.Delay(0, 1, oneWay, 0)
-		var took time.Duration
-		for range 4 { // The owner learns the pace in the first rounds.
+		const learning = 3 // The owner learns the pace in these rounds.
+		for round := range 30 {
 			began := time.Now()
 			harness.Concurrently(30, func(k int) { harness.MustPut(t, c.Node(1).ShardAt(1+k%3), "k", "") })
-			took = time.Since(began)
-		}
-		if took >= 4*oneWay {
-			t.Errorf("the writes took %v, want less than two round trips of %v", took, 2*oneWay)
+			if took := time.Since(began); round >= learning && took >= 4*oneWay {
+				t.Errorf("round %d: the writes took %v, want less than two round trips of %v", round, took, 2*oneWay)
+			}
 		}
 	})
 }
