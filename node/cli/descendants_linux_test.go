@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -16,21 +15,21 @@ import (
 
 // The name stays held until the command's descendants have ended, and no longer.
 func (s *site) testDescendants(t *testing.T) {
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	run := func(name string, f func(*testing.T)) { wg.Go(func() { t.Run(name, f) }) } // Stops with the case.
+	run, wait := concurrentCases(t)
+	defer wait()
 	os.WriteFile(s.dir+"/work", []byte(`trap "" TERM HUP; echo work $$; exec sleep 100 >&- 2>&-`), 0o600)
 	for name, c := range map[string]struct {
+		ttl    string // short only if the next holder has to wait for the expiry
 		script string
 		fault  func(p *process, watchdog int)
 	}{
-		"OwnGroup":   {"timeout 100 sh work; echo next", func(p *process, _ int) { p.signal(syscall.SIGKILL) }},
-		"JobControl": {"set -m; (sh work &); read x", func(p *process, _ int) { p.send("\n") }},
-		"Nested":     {"oarlock lock --kill-after 1m inner -- sh work; echo next", func(p *process, _ int) { p.signal(syscall.SIGTERM) }},
-		"NoWatchdog": {"timeout 100 env -i sh work; echo next", func(_ *process, watchdog int) { syscall.Kill(watchdog, syscall.SIGKILL) }},
+		"OwnGroup":   {"3s", "timeout 100 sh work; echo next", func(p *process, _ int) { p.signal(syscall.SIGKILL) }},
+		"JobControl": {"1h", "set -m; (sh work &); read x", func(p *process, _ int) { p.send("\n") }},
+		"Nested":     {"1h", "oarlock lock --kill-after 1m inner -- sh work; echo next", func(p *process, _ int) { p.signal(syscall.SIGTERM) }},
+		"NoWatchdog": {"3s", "timeout 100 env -i sh work; echo next", func(_ *process, watchdog int) { syscall.Kill(watchdog, syscall.SIGKILL) }},
 	} {
 		run(name, func(t *testing.T) {
-			p := s.oarlock(t, fmt.Sprintf("lock --ttl 3s --kill-after 0s %s -- bash -c 'echo $PPID; %s'", name, c.script))
+			p := s.oarlock(t, fmt.Sprintf("lock --ttl %s --kill-after 0s %s -- bash -c 'echo $PPID; %s'", c.ttl, name, c.script))
 			watchdog, work := must(strconv.Atoi(p.expect(`(\d+)\n`))), p.expect(`work (\d+)\n`)
 			defer must(os.FindProcess(must(strconv.Atoi(work)))).Kill()
 			c.fault(p, watchdog)

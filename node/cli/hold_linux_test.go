@@ -36,6 +36,21 @@ func TestHold(t *testing.T) {
 	t.Run("Outage", func(t *testing.T) { s.testOutage(t, n) }) // It stops the cluster.
 }
 
+// concurrentCases runs subtests that mostly wait, three at a time. With the race detector, starting a
+// dozen commands at once saturates two cores for so long that leases of a few seconds expire.
+func concurrentCases(t *testing.T) (run func(name string, f func(*testing.T)), wait func()) {
+	var wg sync.WaitGroup
+	slots := make(chan struct{}, 3)
+	run = func(name string, f func(*testing.T)) {
+		slots <- struct{}{}
+		wg.Go(func() { // Stops with the case.
+			defer func() { <-slots }()
+			t.Run(name, f)
+		})
+	}
+	return run, wg.Wait
+}
+
 // See https://github.com/hashicorp/consul/issues/947 and https://github.com/hashicorp/consul/issues/2999.
 func (s *site) testScripts(t *testing.T) {
 	for _, c := range []struct {
@@ -127,11 +142,10 @@ func (s *site) testWithGoCode(t *testing.T, n *node.Node) {
 // child, and exits after a line of input.
 const stubborn = `sh -c 'trap "" TERM; sleep 100 & trap "echo term" TERM; echo pids $PPID $$ $!; until read x; do sleep 0.1; done'`
 
-// See https://github.com/hashicorp/consul/issues/2022. The cases mostly wait, so they all run at once.
+// See https://github.com/hashicorp/consul/issues/2022.
 func (s *site) testNoOverlap(t *testing.T, n *node.Node) {
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	run := func(name string, f func(*testing.T)) { wg.Go(func() { t.Run(name, f) }) } // Stops with the case.
+	run, wait := concurrentCases(t)
+	defer wait()
 	stop := func(p *process, _ int) { p.signal(syscall.SIGSTOP) }
 	kill := func(p *process, _ int) { syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) }
 	killWatchdog := func(p *process, watchdog int) {
