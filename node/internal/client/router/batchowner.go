@@ -54,7 +54,7 @@ func (s *Set) HandleNodeBatch(ctx context.Context, q *wire.NodeBatchRequest) (wi
 	// A shard is slow only beside a faster one, because collecting may cost the caller a round trip.
 	patience := max(s.pacer.Patience(), 2*fastest)
 	// An operation waits for the entry in flight, and then for its own. Each entry may wait for the sync
-	// in progress as well as its own, which uses up the patience. Half an entry is the margin.
+	// in progress as well as its own, and so take the whole patience. The rest is a margin.
 	wait := 2*patience + fastest/2
 	soon, cancel := context.WithTimeout(ctx, min(wait, s.rt.AttemptTimeout()/2))
 	defer cancel()
