@@ -19,7 +19,7 @@ test: ## the quick tests and the integration tests of every module
 		$(GO) -C $$module test -tags integration ./...; \
 	done
 
-race: ## the library under the race detector, about 20 minutes
+race: ## the library under the race detector, up to an hour on two cores
 	.ci/race all
 	$(GO) -C node/fence/sqltest test -tags integration -race ./...
 
