@@ -164,6 +164,9 @@ func (m *Membership) Member(id string) (Member, bool) { return m.table.member(id
 // Age returns how long this node has known the current process of member id, or 0 if it knows none.
 func (m *Membership) Age(id string) time.Duration { return m.table.age(id) }
 
+// Downtime returns how long gossip has counted member id as down, or 0 if the member is up or unknown.
+func (m *Membership) Downtime(id string) time.Duration { return m.table.downtime(id) }
+
 // Addr returns the newest known address of node id, host:port, and whether one is known. Failed
 // members keep their last address for three days, so that they can still be tried. It never blocks
 // on the network.

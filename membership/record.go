@@ -132,6 +132,9 @@ type Record struct {
 	FitForShards bool
 	Waiting      bool
 	Release      string
+	// DrainAbandoned means that the drain in Drains has neither a caller nor progress, so the node may
+	// stay after all. Peers do not see this field either if the others fill the record.
+	DrainAbandoned bool
 }
 
 // A Member is a node's record together with this node's view of its state.

@@ -72,6 +72,8 @@ func encodeRecord(rec versionedRecord) ([]byte, error) {
 		FitForShards: rec.FitForShards,
 		Waiting:      rec.Waiting,
 		Release:      rec.Release,
+
+		DrainAbandoned: rec.DrainAbandoned,
 	}
 	if rec.Cluster != "" {
 		u, _ := parseUUID(rec.Cluster) // validated above
@@ -88,7 +90,7 @@ func encodeRecord(rec versionedRecord) ([]byte, error) {
 	}
 	if proto.Size(m) > MaxRecord {
 		m.Unfit, m.HasProblems, m.Delay, m.QuorumDelay = 0, false, 0, 0
-		m.HasWarnings, m.FitForShards, m.Waiting = false, false, false
+		m.HasWarnings, m.FitForShards, m.Waiting, m.DrainAbandoned = false, false, false, false
 	}
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {
@@ -156,6 +158,8 @@ func decodeRecord(b []byte) (versionedRecord, error) {
 			FitForShards: m.GetFitForShards(),
 			Waiting:      m.GetWaiting(),
 			Release:      m.GetRelease(),
+
+			DrainAbandoned: m.GetDrainAbandoned(),
 		},
 		revision: m.GetRevision(),
 		leaving:  m.GetPhase() == memberpb.Phase_PHASE_LEAVING,

@@ -19,7 +19,8 @@ const (
 
 // movesReplicas reports whether a change of a node's record may cause replicas to move.
 func movesReplicas(old, next Record) bool {
-	changed := old.Cluster != next.Cluster || old.Leaves != next.Leaves || old.Drains != next.Drains
+	drainChanged := old.Drains != next.Drains || old.DrainAbandoned != next.DrainAbandoned
+	changed := old.Cluster != next.Cluster || old.Leaves != next.Leaves || drainChanged
 	return changed && !next.NoReplicas
 }
 

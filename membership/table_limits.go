@@ -106,6 +106,15 @@ func (t *table) goneEntries() (gone []entry) {
 	return gone
 }
 
+func (t *table) downtime(id string) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.entries[id]; e != nil && !e.up {
+		return time.Since(e.downSince)
+	}
+	return 0
+}
+
 // forget drops a member, unless it has changed since the given version. The process of a member with
 // a lasting directory stays known, so that an older copy of the directory is still refused.
 func (t *table) forget(id string, version uint64) {
