@@ -62,6 +62,9 @@ type Input struct {
 	Nodes    []Node  // in any order
 	Shards   []Shard // by number, from 0 on
 	Moves    int     // limit on concurrent changes, counting Busy shards that are not Stuck
+	// Undecided lists the nodes that may stay although they are Leaving, Gone or missing from Nodes. They
+	// get no replicas, but they count as staying before a drain takes a shard below Replicas.
+	Undecided []string
 }
 
 // A Move is a new layout for one shard.

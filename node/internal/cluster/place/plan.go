@@ -24,6 +24,8 @@ type plan struct {
 	left     int     // moves that may still be made
 	moves    []Move
 
+	undecided []string // those of Input.Undecided that settled does not count
+
 	mixed       bool // there are both workers and idle nodes
 	ownerWeight int  // total weight of the nodes among which ownerships are divided
 	ownerships  int  // shards that are divided among those nodes
@@ -62,6 +64,10 @@ func (s *shard) lags(n int) bool { return slices.Contains(s.lagging, n) }
 func newPlan(in Input) *plan {
 	p := &plan{replicas: in.Replicas, left: in.Moves, shards: make([]shard, len(in.Shards))}
 	index := p.addNodes(in.Nodes)
+	p.undecided = slices.DeleteFunc(slices.Clone(in.Undecided), func(id string) bool {
+		n, known := index[id]
+		return known && !p.nodes[n].lost()
+	})
 	p.system = p.systemGoal()
 	p.findWorkers()
 	total := 0

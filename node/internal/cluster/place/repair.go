@@ -68,13 +68,18 @@ func (p *plan) repair() {
 }
 
 // worst returns the shard's most expendable replica: one that is gone, then one that is leaving,
-// then one that is away. Ties go to a replica that shares its zone, then to one that is not the
-// preferred owner, then to one on a fuller node.
+// then one whose node may yet stay, then one that is away. Ties go to a replica that shares its zone,
+// then to one that is not the preferred owner, then to one on a fuller node.
 func (p *plan) worst(nodes []int) int {
-	rank := [...]int{Usable: 0, Away: 1, Leaving: 2, Gone: 3}
+	rank := func(n int) int {
+		if p.nodes[n].State == Leaving && slices.Contains(p.undecided, p.nodes[n].ID) {
+			return 2
+		}
+		return [...]int{Usable: 0, Away: 1, Leaving: 3, Gone: 4}[p.nodes[n].State]
+	}
 	worst := nodes[0]
 	for _, n := range nodes[1:] {
-		order := cmp.Or(rank[p.nodes[n].State]-rank[p.nodes[worst].State], p.crowded(nodes, n)-p.crowded(nodes, worst))
+		order := cmp.Or(rank(n)-rank(worst), p.crowded(nodes, n)-p.crowded(nodes, worst))
 		losesTie := order == 0 && (worst == nodes[0] || p.byLoad(n, worst) > 0)
 		if order > 0 || losesTie {
 			worst = n
@@ -148,7 +153,8 @@ func (p *plan) grow(s int) {
 }
 
 // shrink removes two replicas, or one if that makes the number odd. If that would leave a single
-// copy without good reason, it replaces a lost replica instead.
+// copy without good reason, or give up copies that undecided nodes could hold, it replaces a lost
+// replica instead.
 func (p *plan) shrink(s int) {
 	nodes := p.shards[s].nodes
 	have, leaves, lost := len(nodes), false, false
@@ -159,8 +165,11 @@ func (p *plan) shrink(s int) {
 	// A node that died, or that is leaving to be replaced, is no reason to shrink to one copy,
 	// which could die too. The only reasons are that an operator drains all nodes but one, or asks
 	// for one copy.
-	drainsToOne := leaves && p.settled == 1
-	if have == 3 && !drainsToOne && p.wanted(s) > 1 {
+	mayStay := p.settled + len(p.undecided)
+	drainsToOne := leaves && mayStay == 1
+	keepsThree := have == 3 && !drainsToOne && p.wanted(s) > 1
+	awaitsUndecided := leaves && have <= min(p.replicas, mayStay) && len(p.undecided) > 0
+	if keepsThree || awaitsUndecided {
 		if lost {
 			p.replace(s)
 		}

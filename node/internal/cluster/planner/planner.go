@@ -157,6 +157,7 @@ func (p *Planner) survey(ctx context.Context) (in place.Input, m *topology.Map, 
 	if err != nil {
 		return in, nil, nil, err
 	}
+	in.Undecided = Undecided(p.peers, func(id string) bool { return m.Removed[id] })
 	p.workers.markIdle(in, p.peers.Gossip.Member, p.age, p.rt.Clock.Now())
 	gone := maps.Clone(m.Removed)
 	for _, x := range in.Nodes {
