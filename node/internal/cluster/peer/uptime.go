@@ -33,19 +33,6 @@ func (s *processStarts) get(nonce uint64) (at time.Duration, known bool) {
 	return at, known
 }
 
-// Uptime asks how long a node's process has run. If the node does not answer, the result is a lower
-// bound.
-func (c *Client) Uptime(ctx context.Context, id string) time.Duration {
-	if id == c.rt.ID.Node {
-		return c.Age()
-	}
-	reply, err := c.askUptime(ctx, id)
-	if err != nil {
-		return c.KnownUptime(id)
-	}
-	return time.Duration(reply.GetAge())
-}
-
 // askUptime returns the only reply in which all releases state their uptime.
 func (c *Client) askUptime(ctx context.Context, id string) (*wire.ForwardKeyReply, error) {
 	reply := &wire.ForwardKeyReply{}

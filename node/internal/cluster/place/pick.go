@@ -12,9 +12,11 @@ import (
 // Full nodes rank after the others. New nodes come next, because a node that has just joined, as in
 // a failing rollout, often disappears with its disk. Unfit nodes rank like new ones. If one of nodes is
 // young, young and unfit nodes rank after those, because nodes that start together often fail together.
-// Nodes on which a replica of the shard failed to catch up come last.
+// The same penalty applies again among nodes on probation. Nodes on which a replica of the shard failed
+// to catch up come last.
 func (p *plan) pick(s int, nodes []int) int {
 	besideYoung := p.anyYoung(nodes)
+	besideProbation := slices.ContainsFunc(nodes, func(n int) bool { return p.nodes[n].OnProbation })
 	rank := func(n int) int {
 		r := p.inZone(nodes, p.nodes[n].zone)
 		if p.full(n) {
@@ -26,8 +28,11 @@ func (p *plan) pick(s int, nodes []int) int {
 		if besideYoung && (p.nodes[n].Young || p.nodes[n].Unfit) {
 			r += 2 * (len(nodes) + 1)
 		}
+		if besideProbation && (p.nodes[n].OnProbation || p.nodes[n].Unfit) {
+			r += 2 * (len(nodes) + 1)
+		}
 		if p.isSlow(s, n) {
-			r += 6 * (len(nodes) + 1)
+			r += 8 * (len(nodes) + 1)
 		}
 		return r
 	}

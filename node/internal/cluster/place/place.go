@@ -7,7 +7,7 @@ type Node struct {
 	State    State
 	// New marks a node that has been Usable only briefly or is likely to go soon. It can replace a
 	// lost replica, but gets no replica that another node could keep, and none beside a single
-	// healthy replica.
+	// healthy replica on a lasting disk.
 	New    bool
 	Young  bool // ephemeral and only just started, whereas all nodes are New for a new planner or cluster
 	Brief  bool // Away only briefly: keeps its replicas, whichever other node leaves
@@ -16,6 +16,11 @@ type Node struct {
 	// Idle marks a node that runs no Own. The other nodes are workers. If no worker stays, Idle has no
 	// effect.
 	Idle bool
+	// Ephemeral marks a node whose replicas end with its process.
+	Ephemeral bool
+	// OnProbation is like Young, but lasts for the probation in force. That period can cover all nodes
+	// of a new cluster, which only Young then tells apart.
+	OnProbation bool
 }
 
 // State is what may be done with a node's replicas.

@@ -121,12 +121,14 @@ func (p *plan) why(lost int) string {
 	}
 }
 
-// lone reports whether shard s has exactly one live voter, and that voter is staying. Such a shard
-// waits until other nodes are no longer new, because two new nodes would form a majority and may
-// disappear at any moment.
+// lone reports whether shard s has exactly one live voter, and that voter stays and has a lasting disk.
+// Such a shard waits until other nodes are no longer new, because two new nodes would form a majority
+// and may disappear at any moment. An ephemeral voter does not wait: the loss of the new nodes would
+// cost a recovery, while its own crash would cost all data.
 func (p *plan) lone(s int) bool {
 	voting := p.shards[s].voting()
-	return !p.shards[s].recovered && p.alive(voting) == 1 && slices.ContainsFunc(voting, func(n int) bool { return p.nodes[n].State == Usable })
+	lasts := func(n int) bool { return p.nodes[n].State == Usable && !p.nodes[n].Ephemeral }
+	return !p.shards[s].recovered && p.alive(voting) == 1 && slices.ContainsFunc(voting, lasts)
 }
 
 // grow adds two replicas, or one if that makes the number odd. It adds no new nodes to a shard that

@@ -16,7 +16,7 @@ import (
 // knownNodes returns the nodes that have replicas or that gossip sees, as gossip and the shard map
 // describe them, and the set of those that are alive. A node that only votes may be included just
 // until other replicas can vote.
-func (p *Planner) knownNodes(m *topology.Map, used, votes map[string]bool) (all map[string]place.Node, alive map[string]bool) {
+func (p *Planner) knownNodes(m *topology.Map, used, votes map[string]bool, probation time.Duration) (all map[string]place.Node, alive map[string]bool) {
 	all, alive = map[string]place.Node{}, map[string]bool{}
 	for id := range used {
 		all[id] = place.Node{ID: id, Weight: 1, State: place.Away}
@@ -41,10 +41,11 @@ func (p *Planner) knownNodes(m *topology.Map, used, votes map[string]bool) (all 
 			state = place.Leaving
 		}
 		stays := alive[x.ID] && !x.Leaves // Unlike peer.Staying, this includes a suspect.
-		young := x.Shaky || p.peers.KnownUptime(x.ID) < peer.Probation
+		youngerThan := func(limit time.Duration) bool { return x.Ephemeral && stays && (x.Shaky || p.age(x.ID) < limit) }
 		all[x.ID] = place.Node{
 			ID: x.ID, Zone: x.Zone, Weight: max(int(x.Weight), 1), State: state,
-			New: x.Shaky, Young: x.Ephemeral && stays && young, Unfit: fitness.UnfitForShards(x), NoRoom: x.Low,
+			New: x.Shaky, Young: youngerThan(peer.Probation), OnProbation: youngerThan(probation),
+			Ephemeral: x.Ephemeral, Unfit: fitness.UnfitForShards(x), NoRoom: x.Low,
 		}
 	}
 	for id, x := range all {
@@ -68,10 +69,10 @@ func (p *Planner) nodes(ctx context.Context, m *topology.Map, shards []place.Sha
 			votes[id] = true
 		}
 	}
-	all, alive := p.knownNodes(m, used, votes)
-	now, young := p.rt.Clock.Now(), p.newNodePeriod(shards)
+	now, probation := p.rt.Clock.Now(), p.probation(shards)
+	all, alive := p.knownNodes(m, used, votes, probation)
 	peer.TrackSince(p.aliveSince, alive, now)
-	proven := p.provenNodes(all, young)
+	proven := p.provenNodes(all, probation)
 	maps.DeleteFunc(p.absent, func(id string, _ absence) bool { return !used[id] })
 	for id, x := range all {
 		since, seen := p.aliveSince[id]
@@ -88,7 +89,7 @@ func (p *Planner) nodes(ctx context.Context, m *topology.Map, shards []place.Sha
 		switch {
 		case seen && now-since >= peer.Proven:
 			if x.State == place.Away {
-				x.State, x.New = place.Usable, x.New || now-since < minUptimeForRebalance || p.peers.KnownUptime(id) < young
+				x.State, x.New = place.Usable, x.New || now-since < minUptimeForRebalance || p.age(id) < probation
 			}
 			if m.Away[id] {
 				err = p.clearAway(ctx, id)
@@ -121,10 +122,10 @@ func (p *Planner) nodes(ctx context.Context, m *topology.Map, shards []place.Sha
 	return slices.Collect(maps.Values(all)), nil
 }
 
-// newNodePeriod returns how long a node counts as new. The period is longer while some shard has a
+// probation returns how long a node counts as new. The period is longer while some shard has a
 // single voter, because two new replicas next to it form a majority, and the shard loses quorum if
 // they fail. It is also longer once another new node has failed.
-func (p *Planner) newNodePeriod(shards []place.Shard) time.Duration {
+func (p *Planner) probation(shards []place.Shard) time.Duration {
 	lone := func(s place.Shard) bool { return len(s.Nodes) == 1 || len(s.Voters) == 1 }
 	loneShardWillGrow := p.cluster.Replicas() > 1 && slices.ContainsFunc(shards, lone)
 	if loneShardWillGrow || p.peers.KnowsOfEarlyFailure() {
@@ -133,14 +134,10 @@ func (p *Planner) newNodePeriod(shards []place.Shard) time.Duration {
 	return peer.Probation
 }
 
-// age returns how long this node has known the current process of the given node. That may be
-// longer than the planner has been running.
-func (p *Planner) age(id string) time.Duration {
-	if id == p.rt.ID.Node {
-		return p.peers.Age()
-	}
-	return p.peers.Gossip.Age(id)
-}
+// age returns a lower bound on how long a node's current process has run. Every rule of the planner
+// measures a node's age with this function. The age may exceed that of the planner, and for an
+// ephemeral node also that of this process.
+func (p *Planner) age(id string) time.Duration { return p.peers.KnownUptime(id) }
 
 // markAway records that a node with replicas is away from now on.
 //

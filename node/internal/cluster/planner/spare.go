@@ -17,7 +17,7 @@ func (p *Planner) provenNodes(all map[string]place.Node, minAge time.Duration) (
 	for id, x := range all {
 		doubtful := x.New || x.Unfit || x.NoRoom
 		stays := x.State != place.Leaving && p.peers.Stays(id)
-		if stays && !doubtful && p.peers.KnownUptime(id) >= minAge {
+		if stays && !doubtful && p.age(id) >= minAge {
 			ids = append(ids, id)
 		}
 	}

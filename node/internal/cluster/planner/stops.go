@@ -2,9 +2,8 @@ package planner
 
 import (
 	"cmp"
-	"context"
+	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
@@ -66,24 +65,17 @@ func (p *Planner) presences(nodes []place.Node, m *topology.Map) map[string]plac
 	return all
 }
 
-// unproven returns place.Stops.Unproven. It asks the nodes only while replicas must be rebuilt after
-// an early failure.
-func (p *Planner) unproven(nodes []place.Node, presences map[string]place.Presence) (ids []string) {
+// unproven returns place.Stops.Unproven, which is empty unless replicas must be rebuilt after an early
+// failure.
+func (p *Planner) unproven(nodes []place.Node, presences map[string]place.Presence) []string {
 	if !slices.ContainsFunc(nodes, func(n place.Node) bool { return n.State == place.Gone }) || !p.peers.KnowsOfEarlyFailure() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(p.o.Context(), p.rt.Allow(planIntervalMoving))
-	defer cancel()
-	uptimes := map[string]*time.Duration{}
-	var wg sync.WaitGroup
+	ages := map[string]time.Duration{}
 	for id, now := range presences {
-		if now.Running && now.Ephemeral {
-			uptime := new(time.Duration)
-			ids, uptimes[id] = append(ids, id), uptime
-			wg.Go(func() { *uptime = p.peers.Uptime(ctx, id) }) // Stops with the answer or with ctx.
+		if age := p.age(id); now.Running && now.Ephemeral && age < p.peers.LongProbation() {
+			ages[id] = age
 		}
 	}
-	wg.Wait()
-	slices.SortFunc(ids, func(a, b string) int { return cmp.Compare(*uptimes[a], *uptimes[b]) })
-	return slices.DeleteFunc(ids, func(id string) bool { return *uptimes[id] >= p.peers.LongProbation() })
+	return slices.SortedFunc(maps.Keys(ages), func(a, b string) int { return cmp.Compare(ages[a], ages[b]) })
 }
