@@ -32,7 +32,7 @@ const (
 // listed holds the fields of `go list` output that the rules need.
 type listed struct {
 	ImportPath, Dir, Export            string
-	GoFiles                            []string
+	GoFiles, Deps                      []string
 	Imports, TestImports, XTestImports []string
 }
 
@@ -311,6 +311,16 @@ func upward(from, to string) string {
 		return "a part imports only parts of a lower level"
 	}
 	return ""
+}
+
+// A test that can read a node's settings must not inherit them from the shell.
+func TestLayers_IsolatedTests(t *testing.T) {
+	const settings, testenv = module + "/node/internal/upper/service/settings", module + "/node/internal/compat/testenv"
+	for _, p := range goList(t, "-e", "-test", "-tags=integration", "-json=ImportPath,Deps", "./node/...") {
+		if strings.HasSuffix(p.ImportPath, ".test") && slices.Contains(p.Deps, settings) && !slices.Contains(p.Deps, testenv) {
+			t.Errorf("%s reads settings from the environment: run its tests through testenv.Isolated", p.ImportPath)
+		}
+	}
 }
 
 // The rules match paths, so they must not silently miss a package that is new or has moved.

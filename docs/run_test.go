@@ -88,7 +88,7 @@ func TestMixed_MoveLock(t *testing.T) {
 	runInModule(t, "movelock", save("recipe.go", recipe)+save("recipe_test.go", string(tests))+"go test")
 }
 
-// requireMixed leaves a test to .ci/run, because linking programs takes too long for a plain go test.
+// requireMixed leaves a test to ".ci/run all", because linking programs takes too long for a plain go test.
 func requireMixed(t *testing.T) {
 	t.Helper()
 	if os.Getenv("OARLOCK_MIXED") == "" {
@@ -168,6 +168,7 @@ func runInModule(t *testing.T, module, script string) string {
 	// The go command runs in the clone, so that it shares the build cache and needs no network.
 	const setup = `trap 'set +e; tail -n 30 *.log >&2; kill -9 $(jobs -p); wait' EXIT
 		set -o pipefail
+		unset "${!OARLOCK_@}" # The shell may have the settings of a real cluster.
 		export no_proxy=127.0.0.1
 		module=$1 clone=$2
 		go() {

@@ -44,7 +44,7 @@ type pod struct {
 // deploy starts a cluster of the processes a, b and c.
 func deploy(t *testing.T, example string, args ...string) *deployment {
 	if os.Getenv("OARLOCK_MIXED") == "" {
-		t.Skip("set OARLOCK_MIXED=1 to run a rollout of real processes, as .ci/run does")
+		t.Skip("set OARLOCK_MIXED=1 to run a rollout of real processes, as .ci/run all does")
 	}
 	t.Parallel()
 	d := &deployment{t: t, binary: procstest.Build(t, example), dir: t.TempDir(), args: args, pods: map[string]*pod{}}
@@ -155,7 +155,7 @@ func (d *deployment) anyURL() string {
 // oarlock runs a command against process a.
 func (d *deployment) oarlock(args ...string) ([]byte, error) {
 	cmd := exec.Command(d.binary, append([]string{"oarlock"}, args...)...)
-	cmd.Env = append(os.Environ(), "OARLOCK_URL="+d.pods["a"].admin, "OARLOCK_TOKEN_FILE="+d.tokenFile())
+	cmd.Env = append(procs.Environ(), "OARLOCK_URL="+d.pods["a"].admin, "OARLOCK_TOKEN_FILE="+d.tokenFile())
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("oarlock %q: %w: %s", args, err, out)

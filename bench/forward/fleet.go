@@ -94,7 +94,7 @@ func (f *fleet) start(ctx context.Context, i int, binary string) (err error) {
 	cmd := exec.CommandContext(ctx, binary, "--name", name, "--index", name, "--dir", filepath.Join(f.dir, name),
 		"--bind", f.cluster[i], "--join", strings.Join(f.cluster, ","), "--bootstrap=3", "--shutdown-delay=2s",
 		"--http", f.http[i], "--listen=127.0.0.1:0", "--proxies", strings.Join(f.proxies, ","))
-	cmd.Env = append(os.Environ(), "OARLOCK_SECRET="+f.secret)
+	cmd.Env = append(proc.Environ(), "OARLOCK_SECRET="+f.secret)
 	f.running[i], err = proc.Start(cmd, proc.Options{
 		Log:    filepath.Join(f.dir, name+".log"),
 		Exited: func(state *os.ProcessState) { f.exitCodes[i] = state.ExitCode() },

@@ -59,7 +59,9 @@ func (c *clusters) start() (commands [2][]string, err error) {
 }
 
 func (c *clusters) run(program string, args ...string) error {
-	p, err := proc.Start(exec.Command(program, args...), proc.Options{})
+	cmd := exec.Command(program, args...)
+	cmd.Env = proc.Environ()
+	p, err := proc.Start(cmd, proc.Options{})
 	if err == nil {
 		c.servers = append(c.servers, p)
 	}

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oarlock/oarlock/bench/internal/proc"
 	"github.com/oarlock/oarlock/bench/internal/stats"
 )
 
@@ -66,6 +67,7 @@ func measure(ctx context.Context, command []string, runs int) (float64, error) {
 	times := make([]float64, runs)
 	for i := range times {
 		cmd := exec.CommandContext(ctx, command[0], slices.Concat(command[1:], []string{fmt.Sprint("name-", i), "--", "true"})...)
+		cmd.Env = proc.Environ()
 		began := time.Now()
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return 0, fmt.Errorf("%s: %w: %s", command[0], err, out)

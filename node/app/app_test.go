@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,7 +25,19 @@ const dev = "--dev --shards 2 --http 127.0.0.1:0 --listen 127.0.0.1:0"
 type logBuffer struct {
 	mu sync.Mutex // guards b
 	b  bytes.Buffer
+
+	result atomic.Pointer[error] // set once the service has ended
 }
+
+// run runs a service that writes to this log.
+func (l *logBuffer) run(ctx context.Context, args []string, setup app.SetupFunc) error {
+	err := app.Run(ctx, args, &app.Options{Stderr: l}, setup)
+	l.end(err)
+	return err
+}
+
+// end makes every further wait for the service fail.
+func (l *logBuffer) end(result error) { l.result.Store(&result) }
 
 func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
@@ -42,14 +55,22 @@ func (l *logBuffer) String() string {
 func (l *logBuffer) value(t *testing.T, message, key string) string {
 	t.Helper()
 	pattern := regexp.MustCompile(`msg="?` + message + `"? .*\b` + key + `=(\S+)\s`)
-	await(t, "the log line "+message, func() bool { return pattern.MatchString(l.String()) })
+	l.await(t, "the log line "+message, func() bool { return pattern.MatchString(l.String()) })
 	return pattern.FindStringSubmatch(l.String())[1]
 }
 
-func await(t *testing.T, what string, ok func() bool) {
+// await waits until ok returns true, for as long as the service runs.
+func (l *logBuffer) await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.After(5 * time.Minute)
-	for tick := time.Tick(20 * time.Millisecond); !ok(); {
+	for tick := time.Tick(20 * time.Millisecond); ; {
+		result := l.result.Load()
+		if ok() {
+			return
+		}
+		if result != nil {
+			t.Fatalf("the service ended before %s: %v\n%s", what, *result, l)
+		}
 		select {
 		case <-tick:
 		case <-deadline:
@@ -110,16 +131,16 @@ func TestRun_Lifecycle(t *testing.T) {
 	defer stop()
 	result := make(chan error, 1)
 	go func() { // Stops with ctx.
-		result <- app.Run(ctx, strings.Fields(dev+" --shutdown-delay 3s"), &app.Options{Stderr: &log}, setup)
+		result <- log.run(ctx, strings.Fields(dev+" --shutdown-delay 3s"), setup)
 	}()
 	admin := log.value(t, "serving", "url")
-	await(t, "the cluster", func() bool { return get(admin+"/startupz").status == http.StatusOK })
+	log.await(t, "the cluster", func() bool { return get(admin+"/startupz").status == http.StatusOK })
 	if got := get(admin + "/readyz"); got.status != http.StatusServiceUnavailable {
 		t.Errorf("/readyz during the set-up: got %+v, want 503", got)
 	}
 	close(mayServe)
 	public := log.value(t, "serving requests", "http")
-	await(t, "readiness", func() bool { return get(public+"/readyz").status == http.StatusOK })
+	log.await(t, "readiness", func() bool { return get(public+"/readyz").status == http.StatusOK })
 
 	var members bytes.Buffer
 	err := app.Run(ctx, []string{"oarlock", "members", "--url", admin}, &app.Options{Stdout: &members}, nil)

@@ -28,12 +28,11 @@ type runningService struct {
 	result        func() error // waits for Run
 }
 
-func runService(t *testing.T, args string, setup app.SetupFunc) *runningService {
+// runService starts a service. The words of flags are followed by args, which may contain spaces.
+func runService(t *testing.T, flags string, setup app.SetupFunc, args ...string) *runningService {
 	ctx, stop := context.WithCancel(t.Context())
 	s := &runningService{beginStop: stop}
-	s.result = sync.OnceValue(func() error {
-		return app.Run(ctx, strings.Fields(args), &app.Options{Stderr: &s.log}, setup)
-	})
+	s.result = sync.OnceValue(func() error { return s.log.run(ctx, append(strings.Fields(flags), args...), setup) })
 	go s.result() // Stops with the test.
 	t.Cleanup(func() { s.result() })
 	s.admin = s.log.value(t, "serving", "url")
@@ -100,7 +99,7 @@ func TestRun_CollectorsOfTheProgram(t *testing.T) {
 			t.Errorf("%s: got %d %.200q, want the metrics of the node and the process", name, got.status, got.body)
 		}
 	}
-	await(t, "the warning", func() bool { return strings.Contains(s.log.String(), "some metrics are left out") })
+	s.log.await(t, "the warning", func() bool { return strings.Contains(s.log.String(), "some metrics are left out") })
 }
 
 // Commands need no token under --dev. Elsewhere, the refusal names the flag.
@@ -110,9 +109,9 @@ func TestRun_CommandsWithoutToken(t *testing.T) {
 		_, err := task.Open[int](ctx, a.Node, "tenants", nil)
 		return err
 	}
-	single := "--bootstrap 1 --shards 1 --bind 127.0.0.1:0 --http 127.0.0.1:0 --shutdown-delay 0s --dir " + t.TempDir()
+	const single = "--bootstrap 1 --shards 1 --bind 127.0.0.1:0 --http 127.0.0.1:0 --shutdown-delay 0s"
 	for args, want := range map[string]string{dev: "tenants", single: "--token-file"} {
-		s := runService(t, args, setup)
+		s := runService(t, args, setup, "--dir", t.TempDir())
 		var out bytes.Buffer
 		app.Run(t.Context(), []string{"oarlock", "tasks", "list", "--url", s.admin}, &app.Options{Stdout: &out, Stderr: &out}, nil)
 		if !strings.Contains(out.String(), want) {

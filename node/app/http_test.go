@@ -20,7 +20,7 @@ func serveDev(t *testing.T, setup app.SetupFunc) (url string, stop func()) {
 	var output logBuffer
 	ctx, cancel := context.WithCancel(t.Context())
 	result := make(chan error, 1)
-	go func() { result <- app.Run(ctx, strings.Fields(dev), &app.Options{Stderr: &output}, setup) }() // Stops with ctx.
+	go func() { result <- output.run(ctx, strings.Fields(dev), setup) }() // Stops with ctx.
 	stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-result; err != nil || strings.Contains(output.String(), "not finished in time") {

@@ -13,7 +13,8 @@ import (
 func TestMain_FatalShows(t *testing.T) {
 	t.Parallel()
 	for _, level := range []string{"warn", "off"} {
-		cmd := exec.Command(os.Args[0], strings.Fields(dev+" --fatal no-database --log-level "+level+" --dir "+t.TempDir())...)
+		args := append(strings.Fields(dev), "--fatal", "no-database", "--log-level", level, "--dir", t.TempDir())
+		cmd := exec.Command(os.Args[0], args...)
 		cmd.Env = append(os.Environ(), childVariable+"=1")
 		cmd.StdinPipe() // The child ends when its input does.
 		out, err := cmd.CombinedOutput()

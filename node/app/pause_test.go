@@ -35,7 +35,7 @@ func TestRun_PauseTasks(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	result := make(chan error, 1)
-	go func() { result <- app.Run(ctx, strings.Fields(dev), &app.Options{Stderr: &log}, setup) }() // Stops with ctx.
+	go func() { result <- log.run(ctx, strings.Fields(dev), setup) }() // Stops with ctx.
 	url := log.value(t, "serving requests", "http")
 	for key, status := range want {
 		if got := get(url + "/feeds/" + key); got.status != status {

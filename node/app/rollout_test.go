@@ -4,10 +4,9 @@ package app_test
 
 import (
 	"context"
-	"flag"
+	"errors"
 	"fmt"
 	"io"
-	"log"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -24,63 +23,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/app"
 	"github.com/oarlock/oarlock/node/internal/compat/testproc"
-	"github.com/oarlock/oarlock/node/pool"
-	"github.com/oarlock/oarlock/node/task"
 )
-
-const childVariable = "APP_TEST_CHILD"
-
-func TestMain(m *testing.M) {
-	if os.Getenv(childVariable) != "" {
-		runChild()
-	}
-	os.Exit(m.Run())
-}
-
-// runChild is a service with a plain handler and a forwarded one.
-func runChild() {
-	go func() { // Ends the process if the test has died.
-		io.Copy(io.Discard, os.Stdin)
-		os.Exit(3)
-	}()
-	partitions := flag.Int("partitions", 0, "run the tasks in a pool")
-	fatal := flag.String("fatal", "", "fail with this message")
-	app.Main(func(ctx context.Context, a *app.App) (err error) {
-		if *fatal != "" {
-			log.Fatal(*fatal)
-		}
-		var opts task.Options
-		if *partitions > 0 {
-			opts.Pool, err = pool.Open(ctx, a.Node, "workers", *partitions)
-		}
-		if err != nil {
-			return err
-		}
-		tenants, err := task.Open[string](ctx, a.Node, "tenants", &opts)
-		if err != nil {
-			return err
-		}
-		a.Mux.HandleFunc("PUT /tenants/{key}", func(w http.ResponseWriter, r *http.Request) {
-			value, _ := io.ReadAll(r.Body)
-			if err := tenants.Put(r.Context(), r.PathValue("key"), string(value)); err != nil {
-				http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			}
-		})
-		a.Mux.Handle("/tenants/{key}/", tenants.Forward(func(r *http.Request) string { return r.PathValue("key") }))
-		work := func(ctx context.Context, t *task.Task[string]) error {
-			t.Serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				count, err := a.Node.Shard(t.Key).Guarded(t).Add(r.Context(), t.Key, 1)
-				fmt.Fprintln(w, t.Value, count, err)
-			}))
-			<-ctx.Done()
-			return nil
-		}
-		a.Go(func(ctx context.Context) error { return tenants.Run(ctx, work) })
-		return nil
-	})
-}
 
 // Three processes grow, restart in turn and shrink again, behind a proxy that follows /readyz and never
 // retries. No request fails or runs twice. The nightly run grows to twelve processes. It has the machine
@@ -90,7 +34,7 @@ func TestMixed_Rollout(t *testing.T) {
 	if nightly {
 		size = 12
 	} else if os.Getenv("OARLOCK_MIXED") == "" {
-		t.Skip("set OARLOCK_MIXED=1 to run a rollout of real processes, as .ci/run does")
+		t.Skip("set OARLOCK_MIXED=1 to run a rollout of real processes, as .ci/run all does")
 	}
 	for name, partitions := range map[string]int{"Shards": 0, "Pool": 64} {
 		t.Run(name, func(t *testing.T) {
@@ -156,7 +100,10 @@ func (d *deployment) start(i int, args ...string) *pod {
 	cmd := exec.Command(os.Args[0], args...)
 	cmd.Env = append(os.Environ(), childVariable+"=1", "OARLOCK_SECRET="+d.secret)
 	cmd.Stderr = log
-	process, err := testproc.Start(cmd, func(r io.Reader) { io.Copy(io.Discard, r) })
+	process, err := testproc.Start(cmd, func(r io.Reader) {
+		io.Copy(io.Discard, r)
+		log.end(errors.New("the process has exited"))
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -184,7 +131,7 @@ func (d *deployment) awaitReady(pods ...*pod) {
 			p.url = p.log.value(d.t, "serving requests", "http")
 			go p.probe() // Stops with the process.
 		}
-		await(d.t, "readiness", p.ready.Load)
+		p.log.await(d.t, "readiness", p.ready.Load)
 	}
 }
 

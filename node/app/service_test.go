@@ -25,8 +25,8 @@ func openService(t *testing.T, args string, server *http.Server) (*app.Service, 
 	set := flag.NewFlagSet("", flag.ContinueOnError)
 	set.SetOutput(io.Discard)
 	flags := app.AddFlags(set, "o-")
-	const single = " -o-bind 127.0.0.1:0 -o-bootstrap 1 -o-shards 1 -o-shutdown-delay 0s "
-	if err := set.Parse(strings.Fields("-o-dir " + t.TempDir() + single + args)); err != nil {
+	const single = "-o-bind 127.0.0.1:0 -o-bootstrap 1 -o-shards 1 -o-shutdown-delay 0s "
+	if err := set.Parse(append([]string{"-o-dir", t.TempDir()}, strings.Fields(single+args)...)); err != nil {
 		return nil, err
 	}
 	config, opts, err := flags.Load()

@@ -26,6 +26,7 @@ import (
 	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/discovery"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
+	"github.com/oarlock/oarlock/node/internal/compat/testenv"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -35,7 +36,7 @@ const scriptTimeout = 2 * time.Minute
 
 func TestMain(m *testing.M) {
 	flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))) // The tests mostly wait. The command line overrides this.
-	testscript.Main(m, map[string]func(){
+	testscript.Main(testenv.Isolated{M: m}, map[string]func(){
 		"oarlock": func() { os.Exit(ExitCode(New(nil).Execute())) },
 		// A service with flags and a hook of its own, which mounts the commands.
 		"billing": func() {

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 )
@@ -43,6 +44,12 @@ func Self(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.Err = cmp.Or(err, cmd.Err)
 	return cmd
+}
+
+// Environ returns the environment without oarlock's variables. A child that inherited OARLOCK_JOIN from the
+// shell would join the user's own cluster.
+func Environ() []string {
+	return slices.DeleteFunc(os.Environ(), func(variable string) bool { return strings.HasPrefix(variable, "OARLOCK_") })
 }
 
 // Start starts cmd, whose standard streams must be unset.

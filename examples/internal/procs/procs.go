@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -38,7 +39,7 @@ func Start[T any](name, log, binary string, args []string, hear func(T), ended f
 	}
 	defer file.Close()
 	p := &Process{name: name, log: log, cmd: exec.Command(binary, args...), gone: make(chan struct{})}
-	p.cmd.Stderr, p.cmd.SysProcAttr = file, attr()
+	p.cmd.Env, p.cmd.Stderr, p.cmd.SysProcAttr = Environ(), file, attr()
 	p.stdin, err = p.cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -129,4 +130,10 @@ func (p *Process) End(patience time.Duration) {
 	}
 	_ = p.cmd.Process.Kill() // an error means that the process has already exited
 	<-p.gone
+}
+
+// Environ returns the environment without oarlock's variables. A child that inherited OARLOCK_JOIN from the
+// shell would join the user's own cluster.
+func Environ() []string {
+	return slices.DeleteFunc(os.Environ(), func(variable string) bool { return strings.HasPrefix(variable, "OARLOCK_") })
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/oarlock/oarlock/node/app"
+	"github.com/oarlock/oarlock/node/internal/compat/testenv"
 	"github.com/oarlock/oarlock/node/task"
 )
 
@@ -30,7 +31,7 @@ func TestMain(m *testing.M) {
 		app.Main(setUp)
 		return
 	}
-	m.Run()
+	testenv.Isolated{M: m}.Run()
 }
 
 // setUp serves one task behind both routers.

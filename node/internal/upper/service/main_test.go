@@ -1,0 +1,9 @@
+package service
+
+import (
+	"testing"
+
+	"github.com/oarlock/oarlock/node/internal/compat/testenv"
+)
+
+func TestMain(m *testing.M) { testenv.Isolated{M: m}.Run() }
