@@ -80,5 +80,5 @@ fuzz: ## each fuzz target for FUZZTIME
 		$(GO) -C "$${file%/*}" test -tags integration -run "^$$name\$$" -fuzz "^$$name\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 100x; \
 	done
 
-ci: ## what a change must pass
+ci: ## what a change must pass; a release needs ".ci/run all"
 	.ci/run

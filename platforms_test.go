@@ -25,7 +25,7 @@ import (
 func TestPlatforms(t *testing.T) {
 	platforms := strings.Fields(os.Getenv("OARLOCK_PLATFORMS"))
 	if len(platforms) == 0 {
-		t.Skip("set OARLOCK_PLATFORMS=docs to run it; .ci/run does")
+		t.Skip("set OARLOCK_PLATFORMS=docs to run it; .ci/run all does")
 	}
 	if platforms[0] == "docs" {
 		platforms = documentedPlatforms(t)

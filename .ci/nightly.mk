@@ -24,7 +24,7 @@ kinds := \
 	sick-work sick-crashes sick-crashes-rest sick-disks sick-rest $(scenarios:%=scenario-%) \
 	$(seed_digits:%=scenario-moves-%) scenario-own-0 scenario-own-1 \
 	model-walks model-rest deep-programs deep-public deep-log deep-rest \
-	$(quarters:%=race-%) race-rest fuzz newest newest-quick modules soak \
+	$(quarters:%=race-%) race-rest fuzz newest newest-quick stranger modules soak \
 	deploying kubernetes kubernetes-rest etcd proxy browser benchmarks
 
 .PHONY: list $(kinds)
@@ -176,6 +176,14 @@ newest:
 
 newest-quick:
 	.ci/newest-go .ci/gotest . -tags= ./...
+
+# The quick tests in the shell that ran the README's example, with a space in TMPDIR, and without cgo or root.
+# In a user namespace, root loses its privileges and keeps Go's caches.
+stranger:
+	settings=$$(grep -m 1 '^export OARLOCK_JOIN=' README.md); eval "$$settings"; \
+	temp=$$(mktemp -d -t 'with space.XXXXXX'); trap 'rm -rf "$$temp"' EXIT; \
+	user=; [ "$$(id -u)" != 0 ] || user='unshare --map-user=1000 --map-group=1000'; \
+	TMPDIR=$$temp CGO_ENABLED=0 $$user .ci/gotest . -tags= ./...
 
 # The newest releases of some common modules need the newest Go.
 modules:

@@ -16,7 +16,7 @@ import (
 const workerDir = "node/internal/compat/worker"
 
 // Require skips the test unless OARLOCK_MIXED is set. Building a release needs the Git history and
-// takes too long for a plain go test. .ci/run sets the variable for all tests named TestMixed.
+// takes too long for a plain go test. ".ci/run all" sets the variable for all tests named TestMixed.
 func Require(t *testing.T) {
 	t.Helper()
 	if os.Getenv("OARLOCK_MIXED") == "" {
@@ -49,12 +49,15 @@ func ReleasesSince(t *testing.T, first string) []string {
 // Checkout returns the directory with the source of a release.
 //
 // A release between the oldest and the newest skips the test unless OARLOCK_NIGHTLY is set, so that
-// .ci/run does not get slower with each release.
+// .ci/run does not get slower with each release. With OARLOCK_MIXED=newest, the oldest release skips it too.
 func Checkout(t *testing.T, version string) string {
 	t.Helper()
 	all := Releases(t)
 	if slices.Contains(all[1:len(all)-1], version) && os.Getenv("OARLOCK_NIGHTLY") == "" {
 		t.Skipf("set OARLOCK_NIGHTLY=1 to run release %s", version)
+	}
+	if version != all[len(all)-1] && os.Getenv("OARLOCK_MIXED") == "newest" {
+		t.Skipf("set OARLOCK_MIXED=1 to run release %s", version)
 	}
 	tree := Tree(t)
 	return run(t, tree, filepath.Join(tree, ".ci", "checkout"), version)
