@@ -35,6 +35,7 @@ func releases() map[string]release {
 		"0.5.0": {5, true, "released,before0.6.0"},
 		"0.6.0": {6, true, "released"},
 		"0.7.0": {6, false, "released"},
+		"0.8.0": {6, false, "released"},
 	}
 }
 

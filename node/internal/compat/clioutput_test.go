@@ -64,7 +64,7 @@ func TestGolden_CommandOutput(t *testing.T) {
 
 // operateCluster runs the commands against a cluster that is healthy, loses its nodes, and is recovered.
 func (s *shell) operateCluster(t *testing.T) {
-	c := nodetest.New(t, 4, nil)
+	c := nodetest.New(t, 4, &nodetest.Options{Config: func(_ int, c *node.Config) { c.Release = "v1" }})
 	c.AwaitSettled()
 	s.vars["TOKEN"] = fmt.Sprint(uint64(startService(t, c.Node(0)).Token()))
 	s.serve(t, s.admin(c.Node(0)))
@@ -81,10 +81,11 @@ func (s *shell) operateCluster(t *testing.T) {
 	s.run(t, "healthy", "tasks list placed-tasks", "tasks resume placed-tasks acme",
 		"why key", "why acme --pool tenants", "why placed-tasks/new --set placed-tasks", "why acme --set absent", "upgrade finish --yes",
 		"tasks restart placed-tasks acme --yes", "tasks delete placed-tasks acme --yes", "recover",
-		"set-replicas 3 --yes", "undrain node-3",
+		"set-replicas 3 --yes", "undrain node-3", "verify",
 		"put exported value", "backup $DIR/backup", "export $DIR/export", "import $DIR/export --pattern (.*) --yes",
 		"cron list", "cron pause billing", "cron resume billing", "cron complete billing 1999-12-31T00:00:00Z --yes",
 		"cron trigger billing --yes", "drain node-3 --yes", "remove node-3 --force")
+	s.run(t, "verified", "status")
 	c.Shutdown(3)
 	s.run(t, "drained", "remove node-3 --force --yes")
 	c.Kill(2)

@@ -41,6 +41,10 @@ func TestGolden_Cluster(t *testing.T) {
 				checkHistory(t, n, acked)
 				checkHeld(t, n, acked)
 				acked.Moves.checkKept(t, n)
+				if !acked.Verified.IsZero() {
+					checkVerified(t, n, acked.Verified)
+					checkLimits(t, n)
+				}
 				if acked.Packages != nil {
 					acked.Packages.checkHeld(t, n)
 				}

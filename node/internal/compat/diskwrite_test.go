@@ -47,6 +47,7 @@ type acknowledged struct {
 	Tasks    taskStarts      // nil before release 0.5.0
 	Paused   pausedTasks     // nil before release 0.6.0
 	Moves    shardMoves      // nil before release 0.7.0
+	Verified time.Time       // zero before release 0.8.0
 	Killed   time.Time       // zero for release 0.1.0
 }
 
@@ -64,7 +65,7 @@ func TestWriteGoldenCluster(t *testing.T) {
 		t.Skip("set OARLOCK_GOLDEN to write the golden files of a release")
 	}
 	binary := rig.BuildRelease(t, version, "snapshots")
-	config := rig.Config{"Shards": goldenShards, "SessionTTL": goldenTTL}
+	config := rig.Config{"Shards": goldenShards, "SessionTTL": goldenTTL, "Release": "v1"}
 	c := rig.New(t, goldenNodes, binary, config)
 	acked := acknowledged{Records: map[string]write{}}
 	put := func(key, value string) write {
@@ -89,6 +90,8 @@ func TestWriteGoldenCluster(t *testing.T) {
 		c.AwaitReady()
 	}
 	acked.Moves = awaitMoves(t, c)
+	put(limitsKey, storedLimits)
+	acked.Verified = verifyAll(t, c, 0, goldenShards)
 	acked.LockToken = c.Must(1, protocol.Request{Op: "lock", Key: heldLock, Value: "note"}).Number
 	c.Must(0, protocol.Request{Op: "put", Key: expiringKey, TTL: goldenTTL})
 	acked.Packages = writePackages(t, c)

@@ -21,6 +21,8 @@ const (
 	firstWithSync     = "0.7.0"
 	firstWithMoves    = "0.7.0" // the history of moves
 	firstWithClock    = "0.7.0" // TokensFromClock
+	firstWithUnfit    = "0.7.0" // the rule for failing work
+	firstWithVerify   = "0.8.0" // and with Config.Release and DecodeWithDefaults
 
 	// An upgrade from this release or a later release can be rolled back without MaxFormat.
 	firstWithDefaultRollback = "0.6.0"

@@ -19,7 +19,11 @@ import (
 func TestMixed_FailingWork(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	tree, old := rig.BuildTree(t), rig.BuildRelease(t, "0.7.0")
+	forReleasesSince(t, firstWithUnfit, failBeside)
+}
+
+func failBeside(t *testing.T, version string) {
+	tree, old := rig.BuildTree(t), rig.BuildRelease(t, version)
 	t.Run("UndoBesideOldPeers", func(t *testing.T) {
 		f := startBesidePeers(t, old, tree, rig.Config{"Release": "v2"})
 		f.awaitRuns("the keys have moved", [3]int{7, 7, 0}, [3]int{7, 7, 0})

@@ -76,6 +76,8 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 		return protocol.Reply{Number: uint64(answer.Code)}, nil
 	case "sync-tasks":
 		return r, syncTasks(ctx, n, q)
+	case "verify", "last-verified", "get-limits":
+		return inspect(ctx, n, q)
 	case "pause-task", "resume-task", "plan-recovery", "recover", "base", "admin":
 		return control(ctx, n, q)
 	case "open-soak", "call", "pay", "discover", "observe", "usage":

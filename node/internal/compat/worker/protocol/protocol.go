@@ -50,6 +50,15 @@ type Usage struct {
 	Stacks                  string // the goroutines, counted by their stacks
 }
 
+// Limits is the value of the reply to "get-limits", which decodes a record over DefaultLimits.
+type Limits struct {
+	Rate, Burst int
+	Plans       map[string]int
+}
+
+// DefaultLimits returns the values of the fields that a record lacks.
+func DefaultLimits() Limits { return Limits{Rate: 10, Burst: 20, Plans: map[string]int{"free": 1}} }
+
 // A Kind classifies an error.
 type Kind string
 
