@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,19 +25,26 @@ const drainPoll = 200 * time.Millisecond
 // fewer to take its replicas.
 const abandonedDrainTimeout = 2 * time.Minute
 
+// abandonedAfter is how long a drain may go without a caller and without progress before the node
+// tells its peers. It leaves an operator the time to drain a second node on purpose.
+const abandonedAfter = 20 * time.Second
+
 // ErrUndone ends the calls of Drain that are running when the drain is undone.
 var ErrUndone = fmt.Errorf("%w: the drain was undone", base.ErrConflict)
 
 // drainState is the state of this node's own drain.
 type drainState struct {
-	mu          sync.Mutex // guards the fields below
-	calls       int        // number of Drain calls that have begun
-	ended       int        // number of calls that have returned
-	announcedAt time.Time  // when the drain was announced; zero if not draining
+	mu          syncx.Mutex // guards the fields below, and is held while gossip announces them
+	calls       int         // number of Drain calls that have begun
+	ended       int         // number of calls that have returned
+	announcedAt time.Time   // when the drain was announced; zero if not draining
 
 	completed atomic.Bool // a call succeeded, so the node drains until the drain is undone
 	undone    syncx.Notifier
 }
+
+// lock acquires mu. The wait needs no context, because an announcement takes only a moment.
+func (d *drainState) lock() { _ = d.mu.Lock(context.Background()) }
 
 // Drained reports whether a call of Drain has succeeded. It never blocks.
 func (rc *Reconciler) Drained() bool { return rc.drains.completed.Load() }
@@ -87,12 +93,14 @@ func (rc *Reconciler) Drain(ctx context.Context, otherWork func() error) error {
 // beginDrain registers a Drain call and returns when the drain was announced to the other nodes.
 func (rc *Reconciler) beginDrain() (announcedAt time.Time, err error) {
 	d := &rc.drains
-	d.mu.Lock()
+	d.lock()
 	defer d.mu.Unlock()
-	if d.announcedAt.IsZero() {
-		if err := rc.peers.Gossip.Update(func(r *membership.Record) { r.Drains = true }); err != nil {
+	if d.announcedAt.IsZero() || rc.peers.Gossip.Self().DrainAbandoned {
+		if err := rc.peers.Gossip.Update(func(r *membership.Record) { r.Drains, r.DrainAbandoned = true, false }); err != nil {
 			return announcedAt, err
 		}
+	}
+	if d.announcedAt.IsZero() {
 		d.announcedAt = time.Now()
 	}
 	d.calls++
@@ -102,7 +110,7 @@ func (rc *Reconciler) beginDrain() (announcedAt time.Time, err error) {
 // endDrain records that a Drain call has either completed or given up.
 func (rc *Reconciler) endDrain(completed bool) {
 	d := &rc.drains
-	d.mu.Lock()
+	d.lock()
 	defer d.mu.Unlock()
 	d.ended++
 	if completed && !d.announcedAt.IsZero() {
@@ -112,28 +120,75 @@ func (rc *Reconciler) endDrain(completed bool) {
 	if d.completed.Load() || d.ended < calls {
 		return
 	}
-	rc.rt.Tasks.Go(func() { // The goroutine stops after the delay, or when the node ends.
-		if !syncx.Sleep(rc.rt.Ctx, abandonedDrainTimeout) {
-			return
+	rc.rt.Tasks.Go(func() { rc.expireDrain(calls) }) // Stops after abandonedDrainTimeout, or with the node.
+}
+
+// expireDrain announces that the drain is abandoned once it stalls, and later ends the drain. It changes
+// nothing if Drain has been called more often than calls.
+func (rc *Reconciler) expireDrain(calls int) {
+	ctx, cancel := context.WithTimeout(rc.rt.Ctx, abandonedDrainTimeout)
+	defer cancel()
+	if rc.awaitStall(ctx) {
+		rc.unlessCalledAgain(calls, rc.abandonLocked)
+	}
+	<-ctx.Done()
+	if rc.rt.Ctx.Err() == nil {
+		rc.unlessCalledAgain(calls, rc.expireLocked)
+	}
+}
+
+// awaitStall waits until no replica has left this node for abandonedAfter. It returns false if ctx ends first.
+func (rc *Reconciler) awaitStall(ctx context.Context) bool {
+	left, progressAt := len(rc.ReplicasLeft()), time.Now()
+	for time.Since(progressAt) < abandonedAfter {
+		if !syncx.Sleep(ctx, planner.Interval) {
+			return false
 		}
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		// A node that is shutting down keeps draining, so that it receives no replicas.
-		if d.calls == calls && !d.announcedAt.IsZero() && rc.peers.Gossip.Update(func(r *membership.Record) { r.Drains = r.Leaves }) == nil {
-			d.announcedAt = time.Time{}
+		if now := len(rc.ReplicasLeft()); now < left {
+			left, progressAt = now, time.Now()
 		}
-	})
+	}
+	return true
+}
+
+// unlessCalledAgain calls change under the lock if the node still drains and no further call has begun.
+func (rc *Reconciler) unlessCalledAgain(calls int, change func()) {
+	d := &rc.drains
+	d.lock()
+	defer d.mu.Unlock()
+	if d.calls == calls && !d.announcedAt.IsZero() {
+		change()
+	}
+}
+
+func (rc *Reconciler) abandonLocked() {
+	if rc.peers.Gossip.Update(func(r *membership.Record) { r.DrainAbandoned = true }) == nil {
+		rc.rt.Log.Info("the drain has no caller and makes no progress, so other drains count this node as staying")
+	}
+}
+
+func (rc *Reconciler) expireLocked() {
+	if rc.peers.Gossip.Update(stopDraining) == nil {
+		rc.drains.announcedAt = time.Time{}
+	}
+}
+
+// stopDraining withdraws a drain. A node that is shutting down keeps draining, so that it receives no replicas.
+func stopDraining(r *membership.Record) {
+	if !r.Leaves {
+		r.Drains, r.DrainAbandoned = false, false
+	}
 }
 
 // Undrain ends this node's drain, if there is one, so that the node gets replicas again.
 func (rc *Reconciler) Undrain() error {
 	d := &rc.drains
-	d.mu.Lock()
+	d.lock()
 	defer d.mu.Unlock()
 	stopping := false
 	err := rc.peers.Gossip.Update(func(r *membership.Record) {
 		stopping = r.Leaves
-		r.Drains = r.Drains && stopping
+		stopDraining(r)
 	})
 	if stopping || errors.Is(err, membership.ErrClosed) {
 		return fmt.Errorf("%w: the node is shutting down", base.ErrConflict)
@@ -167,8 +222,8 @@ func (rc *Reconciler) ReplicasLeft() []string {
 	return left
 }
 
-// drainObstacle explains why replicas have not moved off this node. Three other nodes are always
-// enough, because a shard with more than three replicas gives some up when there are too few nodes.
+// drainObstacle explains why replicas have not moved off this node. Three other nodes are
+// enough, because a shard with more than three replicas gives some up unless undecided nodes could hold them.
 func (rc *Reconciler) drainObstacle() string {
 	format := rc.cluster.CommonFormat()
 	others := slices.DeleteFunc(rc.peers.Gossip.Members(), func(m membership.Member) bool {
@@ -182,6 +237,7 @@ func (rc *Reconciler) drainObstacle() string {
 			}
 		}
 	}
+	undecided := planner.Undecided(rc.peers, rc.cluster.WasRemoved)
 	for _, local := range rc.shards.Locals {
 		if local.ReplicaOn(rc.rt.ID.Node) == 0 {
 			continue
@@ -193,9 +249,26 @@ func (rc *Reconciler) drainObstacle() string {
 				able++
 			}
 		}
-		if want := min(len(local.Replicas()), 3); able < want {
-			return fmt.Sprintf("shards have %d replicas and only %d other nodes could take them: start another", want, able)
+		want := len(local.Replicas())
+		if want > min(rc.cluster.Replicas(), able+len(undecided)) {
+			want = min(want, 3)
+		}
+		if able < want {
+			lack := fmt.Sprintf("shards have %d replicas and only %d other nodes could take them: start another", want, able)
+			return strings.Join(append([]string{lack}, rc.adviceOn(undecided)...), "; ")
 		}
 	}
 	return "they are being moved"
+}
+
+// adviceOn says for each undecided node why a drain waits for that node, and how to end the wait.
+func (rc *Reconciler) adviceOn(undecided []string) (advice []string) {
+	for _, id := range undecided {
+		why := "it went down recently: start it again, or remove it if it will not return"
+		if m, _ := rc.peers.Gossip.Member(id); peer.Up(m) {
+			why = "its drain was abandoned: undrain it, or drain it again if it must leave too"
+		}
+		advice = append(advice, fmt.Sprintf("node %s counts as staying because %s", rc.peers.Label(id), why))
+	}
+	return advice
 }

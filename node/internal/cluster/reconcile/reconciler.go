@@ -49,5 +49,6 @@ func New(c Config) *Reconciler {
 		raft: c.Raft, cluster: c.Cluster, shards: c.Shards, routers: c.Routers,
 	}
 	rc.starting.Init()
+	rc.drains.mu.Init()
 	return rc
 }
