@@ -4,11 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
-	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
-	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/planner"
 )
 
@@ -55,9 +52,15 @@ func (n *Node) Plan(ctx context.Context) ([]Move, error) {
 	return moves, nil
 }
 
-// Drain moves everything off this node: it hands over the node's shards and its partitions of
-// pools gracefully, and moves its replicas to other nodes. It returns nil when nothing is left. The
-// node can then be closed permanently and its directory deleted. It otherwise remains fully usable.
+// Drain hands over the node's shards and its partitions of pools gracefully, and moves its replicas to
+// other nodes. It returns nil when none of these is left. The node can then be shut down permanently and
+// its directory deleted. It otherwise remains fully usable: its leaderships, locks and cron schedules
+// stay until [Node.HandOver] or [Node.Shutdown].
+//
+// If too few nodes stay, a drain gives up copies: five replicas become three, and draining all nodes but
+// one leaves one copy. Before a shard falls below [Config.Replicas], two more kinds of nodes count as
+// staying: those whose drain has had no caller and no progress for 20 s, and undrained nodes with
+// lasting disks that went down in the last two minutes, or less with a short [Config.ReplaceAfter].
 //
 // A drained node is a last resort. It receives only partitions that no other worker has room for, and
 // replicas of stopping or lost nodes that no other node can take. Receiving a replica ends the drain,
@@ -103,70 +106,5 @@ func (n *Node) runDrainChecks() (err error) {
 	for check := range n.hooks.drainChecks.Range {
 		err = errors.Join(err, (*check.(*func() error))())
 	}
-	return err
-}
-
-// replacementWait is how long an ephemeral node waits for a new node while no other node stays.
-const replacementWait = 3 * time.Second
-
-// Reasons to end the drain of an ephemeral node early.
-var (
-	errNoNodeStays = errors.New("no other node stays")
-	errReplaced    = errors.New("all replicas were replaced")
-)
-
-// drainBeforeShutdown drains an ephemeral node. It returns an error if replicas remain.
-func (n *Node) drainBeforeShutdown(ctx context.Context, deadline time.Time) error {
-	var watcher sync.WaitGroup
-	defer watcher.Wait()
-	ctx, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-	ctx, end := context.WithCancelCause(ctx)
-	watcher.Go(func() { end(n.watchDrain(ctx)) }) // Stops when ctx ends.
-	err := n.Drain(ctx)
-	if errors.Is(err, errReplaced) {
-		return nil
-	}
-	if err == nil || n.rt.Ctx.Err() != nil {
-		return nil
-	}
-	if cl := n.cluster.Load(); cl != nil && len(cl.reconciler.ReplicasLeft()) == 0 {
-		return nil
-	}
-	n.rt.Log.Warn("stopping with replicas that must be re-replicated", "err", err)
-	return fmt.Errorf("shut down with replicas that must be re-replicated: %w", err)
-}
-
-// watchDrain returns once there is no reason to continue the drain of an ephemeral node. That node need
-// not delete the replicas that their shards have removed.
-func (n *Node) watchDrain(ctx context.Context) error {
-	for wait := replacementWait; syncx.Sleep(ctx, wait); wait = planner.Interval {
-		if cl := n.cluster.Load(); cl != nil && n.replaced(ctx, cl) && n.runDrainChecks() == nil {
-			return errReplaced
-		}
-		if n.departure.LastToStop(ctx) {
-			return errNoNodeStays
-		}
-	}
-	return nil
-}
-
-// replaced reports whether no shard needs this node's directory. The replica of a stopped shard cannot
-// be replaced, so a copy on another node has to do.
-func (n *Node) replaced(ctx context.Context, cl *cluster) bool {
-	var passedOn []int
-	if len(cl.recovery.Guess()) > 0 {
-		passedOn, _ = cl.recovery.PassOn(ctx) // passOnLastCopies reports errors.
-	}
-	return n.departure.Replaced(ctx, cl.routersExcept(passedOn))
-}
-
-// passOnLastCopies is the last chance for the data of stopped shards on an ephemeral node.
-func (n *Node) passOnLastCopies(ctx context.Context) error {
-	cl := n.cluster.Load()
-	if cl == nil || len(cl.reconciler.ReplicasLeft()) == 0 && n.dir.State().Recovery.IsZero() {
-		return nil
-	}
-	_, err := cl.recovery.PassOn(ctx)
 	return err
 }

@@ -53,7 +53,7 @@ func (n *Node) stopWhenRemoved(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*n.cfg.DrainTimeout)
 	defer cancel()
 	n.announceStop(departure.Closing)
-	if err := n.retire(ctx, 0); err != nil {
+	if err := n.retire(ctx, stopWaits{}); err != nil {
 		n.rt.Log.Warn("removed from the cluster before all shards were handed over", "err", err)
 	}
 	if n.beginStop(StateRemoved, ErrRemoved) {

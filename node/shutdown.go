@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/client/session"
 	"github.com/oarlock/oarlock/node/internal/cluster/departure"
 )
@@ -16,6 +17,12 @@ import (
 // its quorum. The shard is unavailable until enough of its nodes run again.
 // Calls to that shard then fail with [ErrNoQuorum], not with this error.
 var ErrQuorumLost = base.ErrQuorumLost
+
+// stopWaits says which other nodes a stopping node waits for.
+type stopWaits struct {
+	restart     time.Duration // see departure.Limits.Restart
+	replacement bool          // the last copies on an ephemeral node wait for a new node until the deadline
+}
 
 // Shutdown stops the node gracefully. It hands its work over unless [Node.HandOver] has, ends its
 // sessions, announces that it is leaving, and closes the node. This takes about a second if the
@@ -51,6 +58,9 @@ var ErrQuorumLost = base.ErrQuorumLost
 // The wait takes up to two thirds of the time left in ctx, or all but 10 s if that is longer. If ctx has
 // no deadline, it takes up to twice DrainTimeout.
 //
+// If no other node stays, an ephemeral node with the last copies of a shard uses that time to wait for a
+// replacement, and logs a warning. If ctx has no deadline or at most 30 s left, it waits only 3 s.
+//
 // If time or spare nodes are lacking, the error says so. It matches [ErrQuorumLost] if a
 // shard stops as a result. It is no error to stop a node that has the only replica of a shard.
 //
@@ -63,17 +73,17 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	}
 	bound, end := n.rt.Bind(ctx) // Close cuts the steps short.
 	defer end()
-	var restartWait time.Duration
+	waits := stopWaits{replacement: bridge.StopTimeout(ctx) > maxShortStop}
 	if n.announceStop(departure.Closing) == departure.Serving {
 		// A service that has called HandOver wants no request to fail, so it also waits for its peers.
-		restartWait = n.cfg.DrainTimeout
+		waits.restart = n.cfg.DrainTimeout
 		n.departure.AwaitPeers(bound, departure.Closing)
 	}
 	err := n.hooks.shutdown.run(bound)
 	if !n.rt.Calls.Enter() {
 		return errors.Join(err, n.Close())
 	}
-	err = errors.Join(err, n.retire(bound, restartWait))
+	err = errors.Join(err, n.retire(bound, waits))
 	n.rt.Calls.Leave()
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
 		err = errors.Join(err, cause)
@@ -83,7 +93,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 
 // retire gives up everything that this node has in the cluster, and leaves gossip. Callbacks get
 // Config.DrainTimeout to return.
-func (n *Node) retire(ctx context.Context, restartWait time.Duration) error {
+func (n *Node) retire(ctx context.Context, waits stopWaits) error {
 	n.callbacks.Close()
 	var drained sync.WaitGroup
 	// Stops within the drain timeout or when ctx ends.
@@ -93,7 +103,7 @@ func (n *Node) retire(ctx context.Context, restartWait time.Duration) error {
 	lateErr := n.hooks.awaitLateWork(ctx)
 	n.rt.Tasks.Go(n.markShutdown) // Stops after one write. A hung disk must not delay the next steps.
 	n.flushMoves(ctx)
-	last, err := n.awaitTurn(ctx, restartWait)
+	last, err := n.awaitTurn(ctx, waits)
 
 	var drainCalls func(context.Context)
 	lastWrites := func() {
@@ -126,14 +136,14 @@ func turnWait(left time.Duration) time.Duration { return left - min(left/3, clos
 
 // awaitTurn waits until the cluster can do without this node's replicas, and reports whether all
 // other nodes are stopping too. It leaves time for the rest of the shutdown.
-func (n *Node) awaitTurn(ctx context.Context, restartWait time.Duration) (last bool, err error) {
+func (n *Node) awaitTurn(ctx context.Context, waits stopWaits) (last bool, err error) {
 	wait := 2 * n.cfg.DrainTimeout
 	if end, ok := ctx.Deadline(); ok {
 		wait = turnWait(time.Until(end))
 	}
-	limits := departure.Limits{Deadline: time.Now().Add(wait), Restart: restartWait}
+	limits := departure.Limits{Deadline: time.Now().Add(wait), Restart: waits.restart}
 	if n.losesReplicas() {
-		err = n.drainBeforeShutdown(ctx, limits.Deadline)
+		err = n.drainBeforeShutdown(ctx, limits.Deadline, waits.replacement)
 		err = errors.Join(err, n.passOnLastCopies(ctx))
 	}
 	cl := n.cluster.Load()

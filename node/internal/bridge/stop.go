@@ -23,3 +23,22 @@ var (
 
 // Stopping reports whether Node.HandOver or Node.Shutdown has begun.
 func Stopping(n Node) bool { return Departure(n).Phase() != departure.Staying }
+
+type stopTimeoutKey struct{}
+
+// WithStopTimeout returns a context for a Node.Shutdown that is the last step of a longer stop. The timeout of
+// the whole stop then decides whether an ephemeral node waits for a replacement. With zero it does not wait.
+func WithStopTimeout(ctx context.Context, timeout time.Duration) context.Context {
+	return context.WithValue(ctx, stopTimeoutKey{}, timeout)
+}
+
+// StopTimeout returns the timeout of WithStopTimeout, or else the time left in ctx, or else zero.
+func StopTimeout(ctx context.Context) time.Duration {
+	if timeout, ok := ctx.Value(stopTimeoutKey{}).(time.Duration); ok {
+		return timeout
+	}
+	if end, ok := ctx.Deadline(); ok {
+		return time.Until(end)
+	}
+	return 0
+}

@@ -44,6 +44,8 @@ type Instance struct {
 	running  context.Context
 	stop     context.CancelFunc
 
+	stoppedByFailure atomic.Bool // Fail was the first reason to stop
+
 	mu  sync.Mutex // guards err
 	err error
 }
@@ -105,7 +107,11 @@ func (i *Instance) Shutdown(ctx context.Context, stopWork func(context.Context) 
 	if failure := n.Err(); failure != nil { // The other errors only follow from this one.
 		return errors.Join(failure, n.Close())
 	}
-	return errors.Join(i.failure(), err, n.Shutdown(ctx))
+	timeout := i.shutdownTimeout
+	if i.stoppedByFailure.Load() {
+		timeout = 0 // A failed process is restarted instead of replaced, so it must not wait for a replacement.
+	}
+	return errors.Join(i.failure(), err, n.Shutdown(bridge.WithStopTimeout(ctx, timeout)))
 }
 
 // Fail stops the service, and makes err a part of Shutdown's result. It ignores nil, and errors that only
@@ -114,6 +120,9 @@ func (i *Instance) Fail(err error) {
 	interrupted := errors.Is(err, context.Canceled) || errors.Is(err, node.ErrClosed)
 	if err == nil || interrupted && i.Stopping() {
 		return
+	}
+	if !i.Stopping() {
+		i.stoppedByFailure.Store(true)
 	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
