@@ -200,7 +200,7 @@ deploying:
 	$(deep) examples/outbox -run ^TestDeploying
 
 # Each kind runs three of the test's six lanes. Six clusters at once starve two cores, and leases expire.
-deployment_tests := ^TestControllers/^(deployment|crashing|scaling|total-loss|recovery)$$
+deployment_tests := ^TestControllers/^(deployment|delete-all|crashing|scaling|total-loss|recovery)$$
 
 kubernetes:
 	$(conda) $(deep) examples/kubernetes/check -run '$(deployment_tests)'

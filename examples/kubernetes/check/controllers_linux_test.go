@@ -39,7 +39,7 @@ func TestControllers(t *testing.T) {
 		test       func(*service, *testing.T)
 	}{
 		{{"statefulset", "statefulset", (*service).releaseWithVolumes}},
-		{{"deployment", "deployment", (*service).release}},
+		{{"deployment", "deployment", (*service).release}, {"delete-all", "deployment", (*service).deleteAllPods}},
 		{{"volumes", "statefulset", (*service).resizeWithVolumes}, {"broken-stateful", "statefulset", (*service).haltAndUndo}},
 		{{"crashing", "deployment", (*service).rollOutCrashing}, {"scaling", "deployment", (*service).resize}},
 		{{"evicted", "deployment", (*service).rollOutEvicted}, {"broken-ephemeral", "deployment", (*service).haltAndUndo}},

@@ -11,6 +11,7 @@ import (
 	"os"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,6 +30,7 @@ type kubelet struct {
 	namespace string
 	subnet    int
 	workers   sync.WaitGroup
+	pullTime  atomic.Int64 // the time.Duration for which a new pod waits for its image
 
 	mu        sync.Mutex // guards the maps
 	pods      map[types.UID]*podWorker

@@ -151,7 +151,8 @@ func TestManifests_SelectThePods(t *testing.T) {
 	}
 }
 
-// Pods that are not ready yet must start together and reach each other over TCP and UDP.
+// Pods that are not ready yet must start together and reach each other over TCP and UDP. New pods must
+// also find terminating pods, which are not ready either.
 func TestManifests_PodsCanBootstrap(t *testing.T) {
 	set := find[*appsv1.StatefulSet](t, "app")
 	container := set.Spec.Template.Spec.Containers[0]

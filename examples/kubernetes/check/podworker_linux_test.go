@@ -61,6 +61,7 @@ func (w *podWorker) run() error {
 	if err := errors.Join(w.connect(), w.mount(ctx)); err != nil {
 		return err
 	}
+	sleep(w.wanted, time.Duration(w.k.pullTime.Load()))
 	phase := w.runContainer()
 	w.k.report(ip("netns delete %s", w.ip)) // Packets to the address now get no answer.
 	w.setStatus(phase, corev1.ConditionFalse)

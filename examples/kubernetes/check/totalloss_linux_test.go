@@ -10,6 +10,18 @@ import (
 	"time"
 )
 
+// deleteAllPods deletes all pods together, and their replacements start only after a slow pull of the image.
+// The new pods must find the terminating pods, which must wait and hand over all data.
+func (s *service) deleteAllPods(t *testing.T) {
+	s.load.verify(t)
+	s.k.pullTime.Store(int64(20 * time.Second))
+	s.kubectl(t, "delete pod -l app=app")
+	s.awaitPods(t, 3)
+	s.oarlock(t, "wait")
+	s.load.awaitService(t)
+	s.load.verify(t)
+}
+
 // startOver kills all pods together with their data, and follows the runbook. The replacements must not
 // create a cluster by themselves, and a fenced database must accept the next cluster's tokens.
 func (s *service) startOver(t *testing.T) {

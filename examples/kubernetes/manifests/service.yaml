@@ -1,4 +1,5 @@
-# Nodes find each other through this name, before any of them is ready.
+# Nodes find each other through this name, before any of them is ready. The name also lists terminating
+# pods, so new pods can take over the data of pods that were all deleted together.
 apiVersion: v1
 kind: Service
 metadata:
