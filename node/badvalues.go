@@ -2,9 +2,12 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
@@ -31,9 +34,38 @@ func (n *Node) BadValues() []BadValue {
 	return slices.CompactFunc(all, func(a, b BadValue) bool { return order(a, b) == 0 })
 }
 
+// refusal returns the error with which a Live value on this node refuses a revision of a record, or nil. It
+// waits until those values have seen the revision, or ctx ends.
+func (n *Node) refusal(ctx context.Context, shard int, key string, revision Revision) error {
+	for follower := range n.badValues.followers.Range {
+		if p := follower.(*liveProgress); p.key == key && p.shard.ID() == shard {
+			p.await(ctx, revision)
+		}
+	}
+	for _, v := range n.BadValues() {
+		if v.Shard == shard && v.Key == key && v.Revision == revision {
+			return v.Err
+		}
+	}
+	return nil
+}
+
+// A liveProgress says how far a Live value has followed its record.
+type liveProgress struct {
+	shard *Shard
+	key   string
+	seen  atomic.Uint64 // the revision of the last event that has been applied
+}
+
+func (p *liveProgress) await(ctx context.Context, revision Revision) {
+	for Revision(p.seen.Load()) < revision && syncx.Sleep(ctx, base.FirstPause) {
+	}
+}
+
 // badValues has one entry for each Live value that refuses its current record.
 type badValues struct {
 	changed      syncx.Notifier
+	followers    sync.Map // has the *liveProgress of each Live value that gets updates
 	checkedTypes sync.Map // has each reflect.Type that a Typed has written as JSON
 
 	mu  sync.Mutex // guards set

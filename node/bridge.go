@@ -43,6 +43,9 @@ func init() {
 	bridge.TrackTerms = func(s bridge.Shard, election string, w base.Work) *terms.Tracker {
 		return s.(*Shard).trackTerms(election, w)
 	}
+	bridge.LiveRefusal = func(ctx context.Context, s bridge.Shard, key string, revision Revision) error {
+		return s.(*Shard).n.refusal(ctx, s.ID(), key, revision)
+	}
 	bridge.ClusterBase = func(x bridge.Node) Token { return x.(*Node).clusterBase() }
 	bridge.AwaitFormat = func(ctx context.Context, s bridge.Shard, format uint32) error {
 		return s.(*Shard).awaitFormat(ctx, format)

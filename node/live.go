@@ -29,6 +29,10 @@ type liveState[T any] struct {
 // Live returns the value of key and keeps it up to date until ctx ends or the node stops. The value
 // is initial while the key has no record, including after a deletion.
 //
+// If the record has a bad value, Live starts with the last valid value in the shard's history, or with
+// initial if there is none since the record was created. Unlike for [Typed.Get], null is a bad value
+// unless the zero value of T encodes as null.
+//
 // The context is the lifetime of the value, not a timeout for this call. A timeout or a deferred
 // cancel freezes the value. [Live.Err] reports that. The log warns of it if ctx had a deadline, and
 // the log and [Node.Health] warn if the value stays in use. A node that is stopping does not warn.
@@ -69,8 +73,11 @@ func (l *Live[T]) follow(ctx context.Context, t Typed[T], key string, synced cha
 		n.badValues.replace(reported, v)
 		reported = v
 	}
+	progress := &liveProgress{shard: t.Shard, key: key}
+	n.badValues.followers.Store(progress, nil)
+	defer n.badValues.followers.Delete(progress)
 	for e, err := range t.Shard.Watch(ctx, key, &WatchOptions{Initial: true, Relist: true, exact: true}) {
-		switch e := t.event(e); {
+		switch {
 		case err != nil:
 			report(nil)
 			var frozen *frozenValue
@@ -82,19 +89,34 @@ func (l *Live[T]) follow(ctx context.Context, t Typed[T], key string, synced cha
 		case e.Type == EventSynced:
 			established = true
 			trySend(synced, nil)
-		case e.Err != nil:
-			n.rt.Log.Warn("a Live value is invalid, keeping the last good value or the default",
-				"shard", t.Shard.ID(), "key", key, "revision", uint64(e.Record.Mod), "err", e.Err)
-			report(&BadValue{Shard: t.Shard.ID(), Key: key, Revision: e.Record.Mod, Err: e.Err})
-			l.fail(e.Err, nil)
 		case e.Type == EventDelete:
 			report(nil)
-			l.set(initial, 0)
+			l.set(liveState[T]{value: initial})
 		default:
-			report(nil)
-			l.set(e.Value, e.Record.Mod)
+			next, bad := l.afterPut(ctx, t, e, initial)
+			report(bad)
+			l.set(next)
+		}
+		progress.seen.Store(uint64(e.Revision))
+	}
+}
+
+// afterPut returns the state that follows a put. If the value is bad, it also logs and describes the value.
+func (l *Live[T]) afterPut(ctx context.Context, t Typed[T], e Event, initial T) (liveState[T], *BadValue) {
+	value, err := t.decodeLive(e.Record.Value)
+	if err == nil {
+		return liveState[T]{value: value, revision: e.Record.Mod}, nil
+	}
+	t.Shard.n.rt.Log.Warn("a Live value is invalid, keeping the last good value or the default",
+		"shard", t.Shard.ID(), "key", e.Record.Key, "revision", uint64(e.Record.Mod), "err", err)
+	next := *l.state.Load()
+	if e.Listed { // A listing omits the changes that led to the record.
+		if valid, found := t.lastValid(ctx, e.Record, initial); found {
+			next = valid
 		}
 	}
+	next.err = err
+	return next, &BadValue{Shard: t.Shard.ID(), Key: e.Record.Key, Revision: e.Record.Mod, Err: err}
 }
 
 // trySend sends err unless the channel already holds an unreceived value.
@@ -105,16 +127,15 @@ func trySend(ch chan<- error, err error) {
 	}
 }
 
-func (l *Live[T]) set(value T, revision Revision) {
-	l.state.Store(&liveState[T]{value: value, revision: revision})
+func (l *Live[T]) set(s liveState[T]) {
+	l.state.Store(&s)
 	l.changed.Notify()
 }
 
 func (l *Live[T]) fail(err error, frozen *frozenValue) {
 	was := *l.state.Load()
 	was.err, was.frozen = err, frozen
-	l.state.Store(&was)
-	l.changed.Notify()
+	l.set(was)
 }
 
 // Load returns the last good value.
@@ -140,10 +161,4 @@ func (l *Live[T]) Err() error { return l.state.Load().err }
 
 // Changed returns a channel that is closed at the next change. To miss no change, get the channel
 // first, then call [Live.Load], and then wait on the channel.
-func (l *Live[T]) Changed() <-chan struct{} {
-	next := l.changed.Next()
-	if frozen := l.state.Load().frozen; frozen != nil {
-		frozen.noteWaiter()
-	}
-	return next
-}
+func (l *Live[T]) Changed() <-chan struct{} { return l.changed.Next() }

@@ -23,11 +23,11 @@ const (
 
 // A frozenValue is a Live value whose context has ended while its node is running.
 type frozenValue struct {
-	shard           *Shard
-	key, warning    string
-	cause           error
-	quietUntil      time.Time
-	logged, awaited atomic.Bool
+	shard        *Shard
+	key, warning string
+	cause        error
+	quietUntil   time.Time
+	logged       atomic.Bool
 }
 
 // freeze notes that ctx, the context of a Live value, has ended. After a cancellation, Health names the
@@ -45,13 +45,6 @@ func freeze(ctx context.Context, s *Shard, key string) *frozenValue {
 		f.quietUntil = time.Now().Add(canceledGrace)
 	}
 	return f
-}
-
-// noteWaiter notes a call of Changed. A program that copies the value at each change never reads it again.
-func (f *frozenValue) noteWaiter() {
-	if !f.awaited.Swap(true) {
-		time.AfterFunc(time.Until(f.quietUntil), f.warn)
-	}
 }
 
 func (f *frozenValue) quiet() bool {

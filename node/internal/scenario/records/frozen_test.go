@@ -30,7 +30,7 @@ func TestLive_Frozen(t *testing.T) {
 		"Timeout":             {timeout: time.Second, wantWarnings: 1},
 		"DeferredCancel":      {timeout: time.Hour, cancel: true, readFor: 5 * time.Second, wantWarnings: 1},
 		"OneRequest":          {timeout: time.Hour, cancel: true, wantWarnings: 1, wantOnlyLog: true},
-		"CanceledButAwaited":  {cancel: true, readFor: time.Second, awaits: true, wantWarnings: 1},
+		"CanceledInSelect":    {cancel: true, readFor: time.Second, awaits: true},
 		"CanceledButRead":     {cancel: true, readFor: 70 * time.Second, wantWarnings: 1},
 		"CanceledAndDropped":  {cancel: true},
 		"SlowShutdown":        {cancel: true, readFor: 30 * time.Second, shutdown: true},
