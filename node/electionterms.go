@@ -29,8 +29,10 @@ func (s *Shard) reportedLead(ctx context.Context, name string, fn func(context.C
 		ended := l.hold().CheckStrict()
 		// A function that resigns and then returns an error of its own has failed.
 		steppedDown := errors.Is(ended, ErrNotHeld) && (errors.Is(err, context.Canceled) || errors.Is(err, ErrNotHeld))
+		// Shutdown cancels held without canceling ctx.
+		interrupted := ctx.Err() != nil || s.n.callbacks.Closed() || errors.Is(ended, ErrLost)
 		switch {
-		case ctx.Err() != nil || errors.Is(ended, ErrLost): // The result says nothing about the work.
+		case interrupted: // The result says nothing about the work.
 		case err == nil || steppedDown:
 			tracker.Succeeded(l.Token())
 		default:

@@ -130,6 +130,7 @@ func openAs(ctx context.Context, c Config, guest string) (*Node, error) {
 	if !n.guest() {
 		n.start(func(ctx context.Context) { n.bootstrap.LogProblems(ctx, n.isolated) })
 		n.start(n.logMembers)
+		n.start(n.logMissingQuorum)
 		n.start(func(ctx context.Context) { n.announceProblems(ctx, c.TLS != nil && c.TLS.CertFile != "") })
 		n.start(n.checkAdvertised)
 	}

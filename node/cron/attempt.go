@@ -36,7 +36,9 @@ func (r *runner) attempt(ctx context.Context, now time.Time, wasFit bool) error 
 		}
 		var err error
 		job, err = r.begin(held, run, now)
-		if err != nil {
+		if errors.Is(err, node.ErrHandedOver) { // The node is stopping, which is no outage.
+			return nil, errRelease
+		} else if err != nil {
 			return nil, err
 		}
 		if job != nil {
@@ -150,6 +152,9 @@ func (r *runner) finish(ctx context.Context, job Job, result error, took time.Du
 		return nil
 	})
 	switch {
+	case result != nil && interrupted && err == nil: // Every rollout may interrupt a run.
+		r.opts.Logger.Info("cron run was interrupted", "due", job.Due, "attempt", job.Attempt, "token", job.Token, "err", result)
+		return result
 	case result != nil:
 		err = result
 	case err != nil:

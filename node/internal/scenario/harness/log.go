@@ -27,12 +27,15 @@ func (l *Log) Logger(level hclog.Level) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Level: level, Output: l})
 }
 
-// Count returns how often part was logged.
-func (l *Log) Count(part string) int {
+// String returns all that was logged.
+func (l *Log) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return strings.Count(l.b.String(), part)
+	return l.b.String()
 }
+
+// Count returns how often part was logged.
+func (l *Log) Count(part string) int { return strings.Count(l.String(), part) }
 
 // Want checks that part was logged.
 func (l *Log) Want(t *testing.T, part string) {
