@@ -10,11 +10,15 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // reservedPrefix begins the keys of packages such as cron. Changing those records can make a
 // schedule run again, so it needs PermOperate as well.
 const reservedPrefix = keyspace.Prefix
+
+// livePatience is how long the answer to a put waits for the node's Live values to see the record.
+const livePatience = time.Second
 
 // A Record is an entry in a shard's key-value store; see [node.Record].
 type Record struct {
@@ -32,6 +36,9 @@ type Record struct {
 type Written struct {
 	Shard    int           `json:"shard"`
 	Revision node.Revision `json:"revision,string"` // 0 if the deleted key did not exist
+	// LiveError is set if a [node.Live] on the node that answered follows the record and refuses the value.
+	// The value is stored nevertheless.
+	LiveError Text `json:"live_error,omitempty"`
 }
 
 // PutOptions configures [Client.Put]. A nil pointer selects the defaults.
@@ -140,7 +147,16 @@ func (c *call) putRecord() (Written, error) {
 	} else {
 		rev, err = s.Put(c.ctx(), key, c.body, o)
 	}
-	return Written{Shard: s.ID(), Revision: rev}, err
+	written := Written{Shard: s.ID(), Revision: rev}
+	if err != nil {
+		return written, err
+	}
+	ctx, cancel := context.WithTimeout(c.ctx(), bridge.Allow(c.node, livePatience))
+	defer cancel()
+	if refusal := bridge.LiveRefusal(ctx, s, key, rev); refusal != nil {
+		written.LiveError = Text(refusal.Error())
+	}
+	return written, nil
 }
 
 func (c *call) deleteRecord() (Written, error) {

@@ -87,6 +87,8 @@ type Member struct {
 	Owned    int `json:"owned"`
 	Replicas int `json:"replicas"`
 	Lagging  int `json:"lagging,omitempty"` // replicas that do not follow the log
+	// OwnsSystemShard is always false in the answer of a node up to release 0.8.0.
+	OwnsSystemShard bool `json:"owns_system_shard,omitempty"`
 }
 
 // A Shard describes a shard's owner and replicas. Shard 0 is the system shard.
@@ -207,7 +209,7 @@ func membersOf(h node.Health) []Member {
 			ID: m.ID, Name: m.Label(), Addr: m.Addr, Zone: m.Zone, Tags: m.Tags, State: m.State.String(),
 			Up: m.Up, Draining: m.Draining, NoReplicas: m.NoReplicas, Removed: m.Removed, Unfit: m.Unfit,
 			Security: string(m.Security), Format: m.Format, Owned: m.Owned, Replicas: m.Replicas, Lagging: m.Lagging,
-			Release: m.Release,
+			Release: m.Release, OwnsSystemShard: hasSystemOwner(h) && h.Shards[0].Owner == m.ID,
 		}
 		if m.DiskStalled {
 			member.Disk = "stalled"
@@ -217,6 +219,14 @@ func membersOf(h node.Health) []Member {
 		members = append(members, member)
 	}
 	return members
+}
+
+// ownedUserShards counts a member's shards as Status.Shards does, without the system shard.
+func ownedUserShards(m Member) int {
+	if m.OwnsSystemShard {
+		return m.Owned - 1
+	}
+	return m.Owned
 }
 
 func (c *call) shards() ([]Shard, error) {

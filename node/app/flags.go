@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -91,6 +92,15 @@ func (f *flags) applyDev(s *service.Service) (cleanUp func(), err error) {
 	dir, err := os.MkdirTemp("", "oarlock-dev-")
 	c.Dir = dir
 	return func() { _ = os.RemoveAll(dir) }, err // The system cleans its temporary files too.
+}
+
+// explainDev replaces the node's complaint about the one replica that applyDev has asked for.
+func (f *flags) explainDev(err error, dir string) error {
+	if err == nil || !strings.Contains(err.Error(), "--replicas = 1: the cluster was bootstrapped") {
+		return err
+	}
+	return f.Fatal(fmt.Errorf("--dev runs a cluster of one node, but %s belongs to a cluster with several replicas: "+
+		"give another --dir, or start that cluster's nodes without --dev", dir))
 }
 
 // logger returns the logger that --log-level and --json select.

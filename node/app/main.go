@@ -137,7 +137,11 @@ func (o *Options) runService(ctx context.Context, args []string, setup SetupFunc
 	s.ShutdownDelay = budget.delay
 	w := &work{setup: setup, log: o.Logger, listener: listener, budget: budget, paused: f.paused}
 	s.Work = w.run
-	return s.Run(ctx)
+	err = s.Run(ctx)
+	if f.dev {
+		return f.explainDev(err, s.Config.Dir)
+	}
+	return err
 }
 
 // configure reads the settings, and completes o.Logger.

@@ -18,7 +18,7 @@ func (a *app) membersCommand() *cobra.Command {
 		return r.result(members, func() {
 			t := r.out.table("NODE STATE ADDRESS ZONE OWNS REPLICAS SECURITY FORMAT ID TAGS NOTES")
 			for _, m := range members {
-				t.row(memberName(m), m.State, m.Addr, m.Zone, m.Owned, m.Replicas, m.Security, orNone(m.Format), m.ID, tags(m.Tags), notesColumn(m))
+				t.row(memberName(m), m.State, m.Addr, m.Zone, ownedUserShards(m), m.Replicas, m.Security, orNone(m.Format), m.ID, tags(m.Tags), notesColumn(m))
 			}
 			t.flush()
 		})
@@ -27,9 +27,20 @@ func (a *app) membersCommand() *cobra.Command {
 
 func memberName(m admin.Member) string { return cmp.Or(m.Name, m.ID) }
 
-// notesColumn adds the release, which needs no attention, to a member's notes.
+// ownedUserShards counts a member's shards as the line "Shards" of status does, without the system shard.
+func ownedUserShards(m admin.Member) int {
+	if m.OwnsSystemShard {
+		return m.Owned - 1
+	}
+	return m.Owned
+}
+
+// notesColumn adds the facts that need no attention to a member's notes.
 func notesColumn(m admin.Member) safe {
 	notes := memberNotes(m)
+	if m.OwnsSystemShard {
+		notes = append(notes, "owns the system shard")
+	}
 	if m.Release != "" {
 		notes = append(notes, "release "+m.Release)
 	}

@@ -60,7 +60,11 @@ func (s *stream) locks(locks []admin.Lock) *table {
 					nodes = append(nodes, w.Node)
 				}
 			}
-			waiters = text("%v (%v)", l.Waiting, joinSome(nodes, 3))
+			noun := "nodes"
+			if len(nodes) == 1 {
+				noun = "node"
+			}
+			waiters = text("%v on %v %v", l.Waiting, noun, joinSome(nodes, 3))
 		}
 		for _, h := range l.Holders {
 			mode := "exclusive"

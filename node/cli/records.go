@@ -93,6 +93,9 @@ including a final line break. Put -- before a value that begins with a dash.` + 
 		if w == (admin.Where{}) && r.created(r.arg(0), written) {
 			r.warnOfOtherShards(r.arg(0), written.Shard)
 		}
+		if written.LiveError != "" {
+			r.log.line("Warning: the service refuses this value, and keeps its last valid value or its default: %v", written.LiveError)
+		}
 		if number := paddedNumber(value); number != "" {
 			r.log.line("Warning: the value is %v, so Add refuses it. For a counter, write %v with printf or as an argument.", clip(admin.Text(value)), number)
 		}

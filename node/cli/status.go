@@ -79,7 +79,7 @@ func (s *stream) status(st admin.Status) {
 			s.line("Replicas: %v for each shard", st.Replicas)
 		}
 		if st.Failover > 0 && st.FailureTolerance > 0 {
-			s.line("Failover: within %v (%v) after a process crashes", st.Failover.Duration(), cmp.Or(st.FailoverCause, "calm"))
+			s.line("Failover: within %v%v after a process crashes", st.Failover.Duration(), failoverNote(st.FailoverCause))
 		}
 		if !st.LastVerified.IsZero() {
 			s.line("Verified: %v", date(st.LastVerified))
@@ -107,12 +107,23 @@ func (s *stream) status(st admin.Status) {
 	}
 	t := s.table("NODE STATE ADDRESS ZONE OWNS REPLICAS NOTES")
 	for _, m := range members[:min(len(members), maxStatusMembers)] {
-		t.row(memberName(m), m.State, m.Addr, m.Zone, m.Owned, m.Replicas, notesColumn(m))
+		t.row(memberName(m), m.State, m.Addr, m.Zone, ownedUserShards(m), m.Replicas, notesColumn(m))
 	}
 	t.flush()
 	if more := len(members) - maxStatusMembers; more > 0 {
 		s.line("and %v more; the members command lists them all", more)
 	}
+}
+
+// failoverNote explains an admin.Status.FailoverCause.
+func failoverNote(cause string) safe {
+	if cause == "" {
+		return ""
+	}
+	reasons := map[string]string{
+		"busy": "busy processes", "pauses": "pauses of processes", "slow_disk": "slow disks", "network": "a slow network",
+	}
+	return text(" (longer than usual because of %v)", cmp.Or(reasons[cause], cause))
 }
 
 // pendingNames returns the names of the nodes that a pending bootstrap needs.

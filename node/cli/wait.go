@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -97,9 +100,49 @@ func (r *run) settled(availableOnly bool) (s admin.Status, silent []string, err 
 	}
 	moves, err := ask(r, r.client.Plan)
 	if err == nil && len(moves) > 0 {
-		err = fmt.Errorf("%s left to move: %s", count(len(moves), "shard"), moves[0].Why)
+		err = errors.New(describeMoves(moves))
 	}
 	return s, silent, err
+}
+
+// describeMoves names the shards that are left to move, grouped by their reasons.
+func describeMoves(moves []admin.Move) string {
+	const maxReasons = 3
+	var all []int
+	var reasons []string
+	shards := map[string][]int{} // by reason
+	for _, m := range moves {
+		why := cmp.Or(m.Why, "the move is in progress") // The plan has no reason for a move that has begun.
+		if shards[why] == nil {
+			reasons = append(reasons, why)
+		}
+		shards[why] = append(shards[why], m.Shard)
+		all = append(all, m.Shard)
+	}
+	total := withSystemShard(all, func(user []int) string { return count(len(user), "shard") })
+	if len(reasons) == 1 {
+		return fmt.Sprintf("%s left to move: %s", total, reasons[0])
+	}
+	var groups []string
+	for _, why := range reasons[:min(len(reasons), maxReasons)] {
+		groups = append(groups, fmt.Sprintf("%s: %s", withSystemShard(shards[why], shardList), why))
+	}
+	if more := len(reasons) - maxReasons; more > 0 {
+		groups = append(groups, "the plan command lists "+count(more, "more reason"))
+	}
+	return fmt.Sprintf("%s left to move: %s", total, strings.Join(groups, "; "))
+}
+
+// withSystemShard describes the user shards in a list with describe, and names the system shard apart.
+func withSystemShard(shards []int, describe func([]int) string) string {
+	user := slices.Sorted(slices.Values(shards))
+	switch {
+	case user[0] != 0:
+		return describe(user)
+	case len(user) == 1:
+		return "the system shard"
+	}
+	return describe(user[1:]) + " and the system shard"
 }
 
 // answers reports whether a node's admin API answers at all.
