@@ -57,11 +57,34 @@ func TestMixed_Readme(t *testing.T) {
 	runInModule(t, "app", save("main.go", program)+withFreePorts(t, before+commands+after))
 }
 
+// The README's loop passes the tests in testdata, which add faults to its function quote.
+func TestMixed_ReadmeLoop(t *testing.T) {
+	requireMixed(t)
+	t.Parallel()
+	program := blockWith(t, readPages(t)["README.md"], "package main")
+	for old, replacement := range map[string]string{
+		`"github.com/oarlock/oarlock/node/app"`: "",
+		"app.Main(setUp)":                       "",
+		"*app.App":                              "*testApp",
+		"defer lock.Unlock(ctx)":                "defer lock.Unlock(ctx)\nif err := fault(customer); err != nil { return err }",
+	} {
+		if strings.Count(program, old) != 1 {
+			t.Fatalf("the program does not have %q exactly once", old)
+		}
+		program = strings.Replace(program, old, replacement, 1)
+	}
+	tests, err := os.ReadFile("testdata/readme_test.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	runInModule(t, "app", save("main.go", program)+save("main_test.go", string(tests))+"go test")
+}
+
 // The README's program stays short.
 func TestReadme_Program(t *testing.T) {
 	program := blockWith(t, readPages(t)["README.md"], "package main")
-	if lines := strings.Count(program, "\n"); lines > 52 {
-		t.Errorf("got %d lines, want at most 52", lines)
+	if lines := strings.Count(program, "\n"); lines > 61 {
+		t.Errorf("got %d lines, want at most 61", lines)
 	}
 }
 

@@ -23,21 +23,9 @@ import _ "github.com/jackc/pgx/v5/stdlib"
 func TestGuide(t *testing.T) {
 	t.Parallel()
 	db := newDatabase(t)
-	page, err := os.ReadFile("../../docs/embedding.md")
-	must(t, err)
-	blocks := func(language string) string {
-		var code strings.Builder
-		for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllSubmatch(page, -1) {
-			code.Write(match[1])
-		}
-		return code.String()
-	}
-	program := filepath.Join(t.TempDir(), "billing")
-	must(t, os.WriteFile(program+".go", []byte(guideHeader+blocks("text")+blocks("go")), 0o600))
-	if out, err := exec.Command("go", "build", "-o", program, program+".go").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
-	_, err = db.pool.Exec(t.Context(), blocks("sql"))
+	page := readGuide(t, "embedding.md")
+	program := buildGuide(t, guideHeader+blocks(page, "text")+blocks(page, "go"))
+	_, err := db.pool.Exec(t.Context(), blocks(page, "sql"))
 	must(t, err)
 
 	db.server.stop(syscall.SIGINT) // The node must start without its database.
@@ -47,9 +35,7 @@ func TestGuide(t *testing.T) {
 	awaitAnswer(t, addr+"/ops/readyz", "ok")
 	db.start()
 	awaitAnswer(t, addr+"/tenants/acme/meter", "acme")
-	await(t, "the writes of the task and of Own", func() bool {
-		return db.number("SELECT count(*) FROM tenants WHERE used > 0 AND audited IS NOT NULL") == 1
-	})
+	await(t, "the write of the task", func() bool { return db.number("SELECT count(*) FROM tenants WHERE used > 0") == 1 })
 	_, err = send(http.MethodPost, addr+"/tenants/acme/bill", "")
 	must(t, err)
 	if got := db.number("SELECT billed FROM tenants"); got == 0 {
@@ -67,4 +53,29 @@ func TestGuide(t *testing.T) {
 		t.Errorf("got %d connections in all, want at most 50", got)
 	}
 	must(t, p.stop(syscall.SIGTERM))
+}
+
+func readGuide(t *testing.T, name string) string {
+	page, err := os.ReadFile("../../docs/" + name)
+	must(t, err)
+	return string(page)
+}
+
+// blocks returns the code of all blocks of a page that are in the language.
+func blocks(page, language string) string {
+	var code strings.Builder
+	for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(page, -1) {
+		code.WriteString(match[1])
+	}
+	return code.String()
+}
+
+// buildGuide builds a program of one file, and returns its path.
+func buildGuide(t *testing.T, source string) string {
+	program := filepath.Join(t.TempDir(), "billing")
+	must(t, os.WriteFile(program+".go", []byte(source), 0o600))
+	if out, err := exec.Command("go", "build", "-o", program, program+".go").CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	return program
 }

@@ -51,28 +51,49 @@ func setup(ctx context.Context, a *app.App) error {
 
 // work processes the tenants of one partition. No other process handles them meanwhile, so their
 // cursors can stay in memory until the partition is handed over.
-func work(ctx context.Context, part *pool.Partition) (err error) {
-	cursors := map[string]int{}
+func work(ctx context.Context, part *pool.Partition) error {
+	var owned []string
 	for i := range tenants {
 		if tenant := fmt.Sprint("tenant-", i); part.Contains(tenant) {
-			cursors[tenant], err = loadCursor(ctx, part, tenant)
-			if err != nil {
-				return err
-			}
+			owned = append(owned, tenant)
 		}
 	}
-	for poll := time.Tick(250 * time.Millisecond); len(cursors) > 0; {
+	cursors := map[string]int{}
+	for poll := time.Tick(250 * time.Millisecond); len(owned) > 0; {
 		select {
 		case <-poll:
-			for tenant := range cursors {
-				messages := process(tenant)
-				cursors[tenant] += messages
-				part.AddLoad(float64(messages))
-			}
 		case <-ctx.Done():
 			return saveCursors(ctx, part, cursors)
 		}
+		failed := 0
+		for _, tenant := range owned {
+			// One tenant must not hold up the others, so its failure is only logged.
+			if err := pollTenant(ctx, part, tenant, cursors); err != nil && ctx.Err() == nil {
+				slog.Error("cannot process a tenant", "tenant", tenant, "err", err)
+				failed++
+			}
+		}
+		if failed == len(owned) { // Own retries, and a broken release halts its rollout.
+			return errors.Join(errors.New("all tenants have failed"), saveCursors(ctx, part, cursors))
+		}
 	}
+	return nil
+}
+
+// pollTenant processes a tenant's new messages, and advances its cursor.
+func pollTenant(ctx context.Context, part *pool.Partition, tenant string, cursors map[string]int) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	if _, loaded := cursors[tenant]; !loaded {
+		cursor, err := loadCursor(ctx, part, tenant)
+		if err != nil {
+			return err
+		}
+		cursors[tenant] = cursor
+	}
+	messages := process(tenant)
+	cursors[tenant] += messages
+	part.AddLoad(float64(messages))
 	return nil
 }
 
@@ -94,9 +115,12 @@ func loadCursor(ctx context.Context, part *pool.Partition, tenant string) (int, 
 	return strconv.Atoi(string(record.Value))
 }
 
-// saveCursors runs after ctx has ended. A hand-over waits for it, so the partition is still held. If
+// saveCursors may run after ctx has ended. A hand-over waits for it, so the partition is still held. If
 // the partition was lost instead, the guard rejects the write, and the next holder repeats the work.
 func saveCursors(ctx context.Context, part *pool.Partition, cursors map[string]int) error {
+	if len(cursors) == 0 {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 8*time.Second) // below DrainTimeout
 	defer cancel()
 	var save node.Txn

@@ -39,9 +39,11 @@ func (w *worker) billShard(ctx context.Context, o node.Ownership) error {
 		customers, more := w.due.get()
 		for i := 1; i <= customers; i++ {
 			c := customer(i)
-			if w.node.Shard(c).ID() != shard || billed[c] {
+			if !o.Contains(c) || billed[c] {
 				continue
 			}
+			// These errors concern the whole shard: it was lost, or the ledger is broken. After an error
+			// that concerns one customer, a service logs the error and continues, as the README does.
 			if err := w.charge(ctx, o, c); err != nil {
 				return err
 			}

@@ -2,6 +2,7 @@ package pool_test
 
 import (
 	"context"
+	"fmt"
 	"log"
 	"time"
 
@@ -24,14 +25,27 @@ func ExamplePool_Own() {
 	defer p.Close()
 	err = p.Own(ctx, &pool.OwnOptions{Load: &pool.LoadOptions{}}, func(ctx context.Context, part *pool.Partition) error {
 		for {
+			synced, failed := 0, 0
 			for _, tenant := range tenants {
 				if !part.Contains(tenant) {
 					continue
 				}
-				if _, err := n.Shard(tenant).Guarded(part).Add(ctx, "syncs/"+tenant, 1); err != nil {
-					return err
+				limited, cancel := context.WithTimeout(ctx, time.Second)
+				_, err := n.Shard(tenant).Guarded(part).Add(limited, "syncs/"+tenant, 1)
+				cancel()
+				switch {
+				case ctx.Err() != nil:
+					return nil
+				case err != nil: // One tenant must not hold up the others.
+					log.Printf("cannot sync %s: %v", tenant, err)
+					failed++
+				default:
+					part.AddLoad(1)
+					synced++
 				}
-				part.AddLoad(1)
+			}
+			if failed > 0 && synced == 0 {
+				return fmt.Errorf("all %d tenants have failed", failed) // Own retries.
 			}
 			select {
 			case <-time.After(time.Second):
