@@ -25,7 +25,8 @@ func (f *fleet) countWarnings(text string) int {
 }
 
 // replaceAll stops all running nodes with a timeout of two minutes, and starts as many new nodes after the delay.
-func (f *fleet) replaceAll(delay time.Duration) (added []int) {
+// The first new node has a head start.
+func (f *fleet) replaceAll(delay, headStart time.Duration) (added []int) {
 	old := slices.DeleteFunc(harness.Others(f.Cluster), func(i int) bool { return f.Node(i) == nil })
 	var stops sync.WaitGroup
 	for _, i := range old {
@@ -37,7 +38,9 @@ func (f *fleet) replaceAll(delay time.Duration) (added []int) {
 		})
 	}
 	time.Sleep(delay)
-	added = f.grow(len(old))
+	added = f.grow(1)
+	time.Sleep(headStart)
+	added = append(added, f.grow(len(old)-1)...)
 	began := time.Now()
 	stops.Wait()
 	if took := time.Since(began); took > gracePeriod {
@@ -49,16 +52,17 @@ func (f *fleet) replaceAll(delay time.Duration) (added []int) {
 // All ephemeral nodes stop together. They say why they wait, and late replacements get all data.
 func TestShutdown_LastCopiesAwaitReplacements(t *testing.T) {
 	for name, tt := range map[string]struct {
-		nodes int
-		delay time.Duration
+		nodes            int
+		delay, headStart time.Duration
 	}{
-		"ThreeAfter8s":  {3, 8 * time.Second},
-		"ThreeAfter90s": {3, 90 * time.Second},
-		"OnlyNode":      {1, 20 * time.Second},
+		"ThreeAfter8s":  {nodes: 3, delay: 8 * time.Second},
+		"ThreeAfter90s": {nodes: 3, delay: 90 * time.Second},
+		"OnlyNode":      {nodes: 1, delay: 20 * time.Second},
+		"FiveInTurn":    {nodes: 5, delay: 15 * time.Second, headStart: 10 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runFleet(t, fleetOptions{nodes: tt.nodes, ephemeral: true}, func(t *testing.T, f *fleet) {
-				f.replaceAll(tt.delay)
+				f.replaceAll(tt.delay, tt.headStart)
 				f.wantIntact()
 				if got := f.countWarnings(replacementWarning); got != tt.nodes {
 					t.Errorf("got %d warnings with %q, want %d", got, replacementWarning, tt.nodes)
@@ -74,8 +78,8 @@ func TestShutdown_LastCopiesOfStoppedShards(t *testing.T) {
 		f.Kill(0)
 		f.Kill(1)
 		time.Sleep(15 * time.Second)
-		f.replaceAll(20 * time.Second)
-		n := f.Node(f.replaceAll(20 * time.Second)[0])
+		f.replaceAll(20*time.Second, 0)
+		n := f.Node(f.replaceAll(20*time.Second, 0)[0])
 		time.Sleep(10 * time.Second)
 		plan, err := n.PlanRecovery(t.Context(), nil)
 		if err != nil {
