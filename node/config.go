@@ -187,7 +187,7 @@ type Config struct {
 	//
 	// [Node.Shutdown] then moves the node's replicas elsewhere first, which requires another node
 	// to take them. Replace such nodes one at a time, and shut the old node down once /readyz of
-	// the new node passes.
+	// the new node passes. If no other node stays, a Shutdown with more than 30 s waits for a new node.
 	//
 	// An ephemeral node that crashes is not expected to return. The rebuild of its replicas begins
 	// about 2 s after gossip reports the failure, if a healthy node that has run for two minutes can take
