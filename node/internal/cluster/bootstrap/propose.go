@@ -153,12 +153,33 @@ func newPlan(c base.Config, format uint32, nodes []string) *wire.Plan {
 	}
 	for s := range shards + 1 {
 		set := &wire.ReplicaSet{}
-		for r := range replicas {
-			set.Replicas = append(set.Replicas, &wire.Replica{Id: uint64(r + 1), Node: nodes[(s+r)%len(nodes)]})
+		for r, n := range firstLayout(s, shards, replicas, len(nodes)) {
+			set.Replicas = append(set.Replicas, &wire.Replica{Id: uint64(r + 1), Node: nodes[n]})
 		}
 		p.Sets = append(p.Sets, set)
 	}
 	return p
+}
+
+// firstLayout returns the indices of the nodes of shard s, in order of preference. The nodes take turns
+// as owners. The other replicas of an owner's shards take turns as its successor, beginning with those
+// that own fewer shards. The planner finds nothing to reorder in the result.
+func firstLayout(s, shards, replicas, nodes int) []int {
+	layout := make([]int, replicas)
+	for r := range layout {
+		layout[r] = (s + r) % nodes
+	}
+	if s == 0 || replicas == 1 {
+		return layout
+	}
+	owned := make([]int, nodes)
+	for other := 1; other <= shards; other++ {
+		owned[other%nodes]++
+	}
+	successors := layout[1:]
+	slices.SortStableFunc(successors, func(a, b int) int { return owned[a] - owned[b] })
+	turn := (s - 1) / nodes % len(successors)
+	return slices.Concat(layout[:1], successors[turn:], successors[:turn])
 }
 
 // CheckConfig returns an error for each setting that contradicts the cluster's bootstrap plan.
