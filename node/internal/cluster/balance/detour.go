@@ -42,6 +42,9 @@ func (b *Balancer) observeLearners(now time.Duration) {
 // isDetour reports whether the shard should wait for a better target than the given node. A trial does
 // not wait, and neither does a move to a fitter node or to a node that can work on the shard.
 func (b *Balancer) isDetour(local *shard.Local, to string, now time.Duration) bool {
+	if b.stopsWork(local, to) {
+		return true
+	}
 	since, known := b.learnerSince[local.ID]
 	if !b.prefersLearner(local) || known && now-since >= maxLearnerWait {
 		return false
@@ -51,6 +54,14 @@ func (b *Balancer) isDetour(local *shard.Local, to string, now time.Duration) bo
 	}
 	// With a lower score, the preferred node would not get the shard as a voter either.
 	return b.candidateOf(local, preferredNode(local)).score() >= b.candidateOf(local, to).score()
+}
+
+// stopsWork reports whether a handover would leave the shard without a worker while a new replica catches
+// up. The owner then stays for longer than maxLearnerWait, even if that replica's node fails. The planner
+// ends the wait when it gives up on the replica.
+func (b *Balancer) stopsWork(local *shard.Local, to string) bool {
+	catchesUp := b.prefersLearner(local) || len(local.Layout().GetLeaving()) > 0
+	return catchesUp && b.ownCandidate(local).runsOwn && !b.candidateOf(local, to).runsOwn
 }
 
 // improves reports whether a node would be a better owner than this node, whatever the layout says.
