@@ -1,6 +1,7 @@
 package place
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -46,13 +47,13 @@ func (p *plan) spreadZones() {
 	}
 }
 
-// openZones reports for each zone whether it has a node with room. This saves each shard a futile
-// scan of all nodes.
+// openZones reports for each zone whether it has a node that may get a replica. This saves each
+// shard a futile scan of all nodes.
 func (p *plan) openZones() []bool {
-	open := make([]bool, p.zones)
+	open, zonesSuffice := make([]bool, p.zones), p.fitsZones(3)
 	for i, n := range p.nodes {
 		if n.zone > 0 && !open[n.zone] {
-			open[n.zone] = p.mayReceive(i) && !p.full(i)
+			open[n.zone] = p.mayReceive(i) && (zonesSuffice || !p.full(i))
 		}
 	}
 	return open
@@ -72,11 +73,11 @@ func (p *plan) crowdedZone(s int) int {
 	return zone
 }
 
-// fullestIn returns the one of nodes in zone that has the most load.
+// fullestIn returns the one of nodes in zone that has the most load. A worker is the last choice.
 func (p *plan) fullestIn(nodes []int, zone int) int {
 	full := -1
 	for _, n := range nodes {
-		if p.nodes[n].zone == zone && (full < 0 || p.byLoad(n, full) > 0) {
+		if p.nodes[n].zone == zone && (full < 0 || cmp.Or(p.byIdleness(n, full), p.byLoad(n, full)) > 0) {
 			full = n
 		}
 	}

@@ -10,18 +10,22 @@
 //  1. A replica is on a node that is gone or leaving.
 //  2. The shard has too few replicas.
 //  3. The shard has too many replicas.
-//  4. Two replicas share a zone.
-//  5. The shard has a replica on an idle node, and fewer than two on nodes that run Own.
-//  6. A node has clearly more replicas than another.
-//  7. An idle node comes before a node that runs Own.
-//  8. A node is the preferred owner of too many or too few shards, not counting the system shard.
+//  4. The shard has replicas on nodes that run Own, the workers, but all of those have been away
+//     for longer than a restart.
+//  5. Two replicas share a zone.
+//  6. The shard has a replica on an idle node, and fewer than two on workers.
+//  7. A node has clearly more replicas than another.
+//  8. An idle node comes before a worker.
+//  9. A node is the preferred owner of too many or too few shards, not counting the system shard.
+//  10. Too many shards of one owner have the same successor.
 //
 // Each rebalancing move decreases a cluster-wide sum, whichever nodes are away at the time, so no
 // shard is ever moved back and forth.
 //
 // A new replica goes to a zone that the shard does not have yet. Rendezvous hashing chooses among
 // the least loaded nodes there. Zones take precedence over load: with three zones and three
-// replicas, a zone's only node gets a replica of every shard, up to four times its share by weight.
+// replicas, a zone's only node gets a replica of every shard. A node gets at most four times its share
+// by weight, unless it prevents a majority in another zone or is one of a shard's first two workers.
 //
 // A layout has an odd number of replicas, and a change keeps more than half of the live ones.
 // Single-replica layouts are the exception: one is replaced by another, and one remains when all

@@ -101,7 +101,7 @@ func (p *plan) spreadFirst() {
 	}
 }
 
-// A hop makes node to the preferred owner of a shard.
+// A hop passes a place in a shard's layout to the node to.
 type hop struct{ shard, to int }
 
 // chain returns the shortest sequence of hops that relieves a node with too many preferred

@@ -5,45 +5,17 @@ import (
 	"slices"
 )
 
-// pick returns the node that should get a replica of shard s in addition to nodes, or -1. It
-// prefers the zone with the fewest of nodes. In that zone, rendezvous hashing chooses among the
-// nodes within a tenth of the least load.
-//
-// Full nodes rank after the others. New nodes come next, because a node that has just joined, as in
-// a failing rollout, often disappears with its disk. Unfit nodes rank like new ones. If one of nodes is
-// young, young and unfit nodes rank after those, because nodes that start together often fail together.
-// The same penalty applies again among nodes on probation. Nodes on which a replica of the shard failed
-// to catch up come last.
+// pick returns the node that should get a replica of shard s in addition to nodes, or -1. Among the
+// nodes of the best rank, rendezvous hashing chooses one within a tenth of the least load.
 func (p *plan) pick(s int, nodes []int) int {
-	besideYoung := p.anyYoung(nodes)
-	besideProbation := slices.ContainsFunc(nodes, func(n int) bool { return p.nodes[n].OnProbation })
-	rank := func(n int) int {
-		r := p.inZone(nodes, p.nodes[n].zone)
-		if p.full(n) {
-			r += len(nodes) + 1
-		}
-		if p.nodes[n].New || p.nodes[n].Unfit {
-			r += 2 * (len(nodes) + 1)
-		}
-		if besideYoung && (p.nodes[n].Young || p.nodes[n].Unfit) {
-			r += 2 * (len(nodes) + 1)
-		}
-		if besideProbation && (p.nodes[n].OnProbation || p.nodes[n].Unfit) {
-			r += 2 * (len(nodes) + 1)
-		}
-		if p.isSlow(s, n) {
-			r += 8 * (len(nodes) + 1)
-		}
-		return r
-	}
-	least, lowest := -1, 0
+	rankOf := p.ranking(s, nodes)
+	least, lowest := -1, rank{}
 	for i := range p.nodes {
 		if !p.free(nodes, i) || p.barred(s, i) {
 			continue
 		}
-		r := rank(i)
-		ranksBest := least < 0 || r < lowest
-		if ranksBest || r == lowest && p.byLoad(i, least) < 0 {
+		r := rankOf(i)
+		if least < 0 || cmp.Or(r.compare(lowest), p.byLoad(i, least)) < 0 {
 			least, lowest = i, r
 		}
 	}
@@ -55,7 +27,7 @@ func (p *plan) pick(s int, nodes []int) int {
 		n := &p.nodes[i]
 		nearLeastLoad := 10*(n.load+1)*limit.Weight <= 11*(limit.load+1)*n.Weight
 		eligible := nearLeastLoad && p.free(nodes, i) && !p.barred(s, i)
-		if !eligible || rank(i) != lowest {
+		if !eligible || rankOf(i) != lowest {
 			continue
 		}
 		if c := p.cost(s, i); c < cost {
@@ -67,7 +39,8 @@ func (p *plan) pick(s int, nodes []int) int {
 
 // full reports whether node n has four times its share of all replicas. That happens in a zone with
 // few nodes. The zone is then treated as too small for all shards, so that the first node of a new
-// zone does not get a replica of each.
+// zone does not get a replica of each. The cap yields to a shard's first two workers, and to a zone
+// that keeps another zone from holding a majority.
 func (p *plan) full(n int) bool {
 	return (p.nodes[n].load+1)*p.weight > 4*p.total*p.nodes[n].Weight+p.weight
 }

@@ -67,6 +67,9 @@ type Input struct {
 	Nodes    []Node  // in any order
 	Shards   []Shard // by number, from 0 on
 	Moves    int     // limit on concurrent changes, counting Busy shards that are not Stuck
+	// Together limits the moves that help only if they begin at once. It is the usual value of Moves, so
+	// that a preview with a higher value lists no move that is never made.
+	Together int
 	// Undecided lists the nodes that may stay although they are Leaving, Gone or missing from Nodes. They
 	// get no replicas, but they count as staying before a drain takes a shard below Replicas.
 	Undecided []string
@@ -91,12 +94,15 @@ func Next(in Input) []Move {
 	}
 	p.repair()
 	p.replaceFirst()
+	p.replaceAbsentWorkers()
 	p.lockUnwell()
 	p.spreadZones()
 	p.spreadToWorkers()
 	p.spreadLoad()
 	p.orderWorkersFirst()
 	p.spreadFirst()
+	p.orderSuccessors()
+	p.exchangeSuccessors()
 	return p.moves
 }
 

@@ -65,7 +65,7 @@ func TestNext(t *testing.T) {
 		moves         int    // zero means 9
 		want          string // "shard:nodes why" for each move, separated by |
 	}{
-		{name: "nothing to do", nodes: "a b c", shards: "a,b,c b,c,a c,a,b"},
+		{name: "nothing to do", nodes: "a b c", shards: "a,b,c b,a,c c,a,b"},
 		{name: "no nodes", shards: "a,b,c"},
 		{name: "no shards", nodes: "a b c"},
 		{name: "one replica on two nodes", nodes: "a b", shards: "a b a b"},
@@ -84,12 +84,12 @@ func TestNext(t *testing.T) {
 		{name: "but no majority beside one that is sound", nodes: "a b!new c!new", shards: "a"},
 		{name: "nor where only one of two is new", nodes: "a b c!new", shards: "a"},
 		{name: "but no fourth and fifth", nodes: "a b c d!new e!new", shards: "a,b,c"},
-		{name: "and nothing is taken from others for them", nodes: "a/x b/x c/x d/y!new", shards: "a,b,c a,b,c a,b,c b,c,a b,c,a b,c,a c,a,b c,a,b c,a,b"},
+		{name: "and nothing is taken from others for them", nodes: "a/x b/x c/x d/y!new", shards: "a,b,c a,c,b a,b,c b,a,c b,a,c b,c,a c,b,a c,a,b c,a,b"},
 		{name: "what is lost goes to an old one first", nodes: "a b c!gone d!new e!new f", shards: "a,b,c", want: "0:a,b,f node c is gone"},
 		{name: "else to a new one", nodes: "a b c!gone d!new", shards: "a,b,c", want: "0:a,b,d node c is gone"},
 		{name: "one whose disk is nearly full gets none", nodes: "a b c!gone d!noroom e", shards: "a,b,c", want: "0:a,b,e node c is gone"},
 		{name: "also if there is no other", nodes: "a b c!gone d!noroom", shards: "a,b,c"},
-		{name: "nor for the sake of balance", nodes: "a b c d!noroom", shards: "a,b,c a,b,c a,b,c b,c,a b,c,a b,c,a c,a,b c,a,b c,a,b"},
+		{name: "nor for the sake of balance", nodes: "a b c d!noroom", shards: "a,b,c a,c,b a,b,c b,a,c b,a,c b,c,a c,b,a c,a,b c,a,b"},
 
 		{name: "lost before it voted", nodes: "a!leaving b!gone c", shards: "b@a", want: "0:c node b is gone"},
 		{name: "the last voter does not come back before it went", nodes: "a b!gone", shards: "b@a"},
@@ -124,14 +124,18 @@ func TestNext(t *testing.T) {
 		{name: "but not to a new one beside the only voter", nodes: "a b c d!new", shards: "a,b,c!stuck@a^b"},
 		{name: "a former one goes before one that could not get it", nodes: "a b c d e", shards: "a,b,d!stuck@a,b,c^d,e", want: "0:a,b,c node d did not catch up"},
 		{name: "else that is tried again", nodes: "a b c!gone d e", shards: "a,b,d!stuck@a,b,c^d,e", want: "0:a,b,e node d did not catch up"},
-		{name: "but not for the sake of balance", nodes: "a b c d", shards: "a,b,c^d a,b,c^d a,b,c^d b,c,a^d b,c,a^d b,c,a^d c,a,b^d c,a,b^d c,a,b^d"},
+		{name: "but not for the sake of balance", nodes: "a b c d", shards: "a,b,c^d a,c,b^d a,b,c^d b,a,c^d b,a,c^d b,c,a^d c,b,a^d c,a,b^d c,a,b^d"},
 
 		{name: "another zone", nodes: "a/x b/x c/y d/z", shards: "a,c,b", want: `0:c,b,d balance: another zone than "x"`},
 		{name: "a new replica in the free zone", nodes: "a/x b/y c/y!gone d/x e/y f/z", shards: "a,b,c,d,e!busy a,b,c", want: "1:a,b,f node c is gone"},
 		{name: "no zone free", nodes: "a/x b/x c/y", shards: "a,c,b"},
 		{name: "a node without a zone is no new zone", nodes: "a/x b/x c/y d", shards: "a,c,b"},
 		{name: "owners spread", nodes: "a b c", shards: "a,b,c a,b,c a,b,c", want: "1:b,a,c balance: preferred owners"},
-		{name: "by weight", nodes: "a*8 b c", shards: "a,b,c a,b,c a,b,c a,b,c a,b,c"},
+		{name: "by weight", nodes: "a*8 b c", shards: "a,b,c a,c,b a,c,b a,b,c a,b,c"},
+		{name: "successors spread", nodes: "a*9 b c", shards: "a,b,c a,b,c a,b,c", want: "1:a,c,b balance: successors"},
+		{name: "successors spread by weight", nodes: "a*9 b*2 c", shards: "a,b,c a,b,c a,c,b a,c,b", want: "2:a,b,c balance: successors"},
+		{name: "the successor has the least work", nodes: "a b c", shards: "a,b,c b,c,a c,a,b", want: "1:b,a,c balance: successors"},
+		{name: "successors wait for a busy shard", nodes: "a*9 b c", shards: "a,b,c!busy a,b,c a,b,c"},
 		{name: "load spreads where one is asked for", nodes: "a b", shards: "a a a!busy", replicas: 1, want: "1:b balance: from node a to b"},
 
 		{name: "busy shards are left alone", nodes: "a b c!gone d", shards: "a,b,c!busy"},

@@ -22,6 +22,7 @@ type plan struct {
 	weight   int     // total weight of those nodes
 	total    int     // replicas that all shards should have
 	left     int     // moves that may still be made
+	together int     // see Input.Together
 	moves    []Move
 
 	undecided []string // those of Input.Undecided that settled does not count
@@ -62,7 +63,7 @@ func (s *shard) voting() []int {
 func (s *shard) lags(n int) bool { return slices.Contains(s.lagging, n) }
 
 func newPlan(in Input) *plan {
-	p := &plan{replicas: in.Replicas, left: in.Moves, shards: make([]shard, len(in.Shards))}
+	p := &plan{replicas: in.Replicas, left: in.Moves, together: in.Together, shards: make([]shard, len(in.Shards))}
 	index := p.addNodes(in.Nodes)
 	p.undecided = slices.DeleteFunc(slices.Clone(in.Undecided), func(id string) bool {
 		n, known := index[id]

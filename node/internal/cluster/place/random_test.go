@@ -88,7 +88,8 @@ func TestNext_Random(t *testing.T) {
 }
 
 // A settled cluster does not change, whichever nodes are temporarily away. A new node that keeps
-// flapping gets the replicas it would have got anyway, with at most two changes per shard.
+// flapping gets the replicas it would have got anyway, with at most four changes per shard,
+// of which two may copy data.
 //
 // See https://github.com/aio-libs/aiokafka/issues/1176.
 func TestNext_Flapping(t *testing.T) {
@@ -109,16 +110,19 @@ func TestNext_Flapping(t *testing.T) {
 				c.Nodes[n].State = Usable
 			}
 			c.Nodes = append(c.Nodes, Node{ID: "new", Zone: "z1", Weight: 1})
-			changes := make([]int, len(c.Shards))
+			changes, copies := make([]int, len(c.Shards)), make([]int, len(c.Shards))
 			for round := range 100 {
 				c.set(State(round%2), nodes)
 				for _, m := range Next(c.Input) {
+					if slices.ContainsFunc(m.Nodes, func(id string) bool { return !slices.Contains(c.Shards[m.Shard].Nodes, id) }) {
+						copies[m.Shard]++
+					}
 					c.Shards[m.Shard].Nodes = m.Nodes
 					changes[m.Shard]++
 				}
 			}
-			if most := slices.Max(changes); most > 2 {
-				t.Errorf("%d nodes in %d zones and one that flaps: a shard changed %d times, want at most 2", nodes, zones, most)
+			if slices.Max(changes) > 4 || slices.Max(copies) > 2 {
+				t.Errorf("%d nodes in %d zones and one that flaps: got the changes %v and copies %v, want at most 4 and 2", nodes, zones, changes, copies)
 			}
 			c.set(Usable, nodes)
 			if moves := Next(c.Input); len(moves) > 0 {

@@ -46,22 +46,31 @@ func TestNext_Weights(t *testing.T) {
 	balanced("gone")
 }
 
-// The only node of a third zone has a replica of every shard if it can bear that load, and not
-// otherwise.
+// The only node of a zone has a replica of every shard if it keeps another zone from holding a majority.
+// Otherwise, as with a misspelt zone, it has at most four times its share.
 func TestNext_SmallZone(t *testing.T) {
-	for _, size := range []struct{ nodes, want int }{{5, 240}, {11, 240}, {41, 4 * 3 * 240 / 41}} {
-		c := newSpread(size.nodes, 2, 240)
+	const shards = 240
+	for _, tt := range []struct {
+		nodes, otherZones   int
+		unfit               bool
+		wantLeast, wantMost int
+	}{
+		{5, 2, false, shards, shards},
+		{11, 2, false, shards, shards},
+		{41, 2, false, shards, shards},
+		{41, 2, true, shards, shards},
+		{41, 1, false, 4*3*shards/41 - 1, 4*3*shards/40 + 1},
+		{41, 3, false, 1, 2 * 3 * shards / 40},
+	} {
+		c, last := newSpread(tt.nodes, tt.otherZones, shards), tt.nodes-1
 		c.settle(t)
-		c.Nodes[size.nodes-1].Zone = "small"
-		w := c.settle(t)
-		t.Logf("%d nodes: %+v", size.nodes, w)
-		if got := c.replicas(size.nodes - 1); got < size.want-1 || got > size.want+1 {
-			t.Errorf("%d nodes: the only one in its zone has %d replicas, want %d", size.nodes, got, size.want)
-		}
-		c.set(Gone, 0)
-		c.settle(t)
-		if got, most := c.replicas(size.nodes-1), 4*3*240/(size.nodes-1); got > most+1 {
-			t.Errorf("%d nodes, one gone: the only one in its zone has %d replicas, want at most %d", size.nodes, got, most)
+		c.Nodes[last].Zone, c.Nodes[last].Unfit = "small", tt.unfit
+		for gone := range 2 {
+			c.settle(t)
+			if got := c.replicas(last); got < tt.wantLeast || got > tt.wantMost {
+				t.Errorf("%+v, %d gone: the only node of its zone has %d replicas", tt, gone, got)
+			}
+			c.set(Gone, 0)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package place
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -25,6 +26,17 @@ func (p *plan) findWorkers() {
 	}
 }
 
+// workersAreEqual reports whether all workers have the same weight.
+func (p *plan) workersAreEqual() bool {
+	weights := map[int]bool{}
+	for _, n := range p.nodes {
+		if n.works() {
+			weights[n.Weight] = true
+		}
+	}
+	return len(weights) == 1
+}
+
 // works reports whether n is a worker that stays.
 func (n *node) works() bool { return !n.Idle && !n.lost() }
 
@@ -47,15 +59,34 @@ func (p *plan) losesWorker(s, from, to int) bool {
 	return s > 0 && p.nodes[to].Idle && !p.nodes[from].Idle && p.workers(p.shards[s].nodes) <= wantedWorkers
 }
 
-// spreadToWorkers moves replicas from idle nodes to workers, first for shards without any worker.
+// replaceAbsentWorkers gives a worker to each shard whose workers have all been away for longer than a
+// restart. The worker takes the place of an absent node.
+func (p *plan) replaceAbsentWorkers() {
+	absent := func(n int) bool { return p.nodes[n].State == Away && !p.nodes[n].Brief }
+	canWork := func(n int) bool { return !p.nodes[n].Idle && !absent(n) }
+	for s := 1; p.mixed && s < len(p.shards) && p.left > 0; s++ {
+		nodes := p.shards[s].nodes
+		if p.shards[s].locked || slices.ContainsFunc(nodes, canWork) {
+			continue
+		}
+		if from, to := p.workerFor(s, absent); to >= 0 {
+			why := fmt.Sprintf("node %s is away, and no other replica runs Own", p.nodes[from].ID)
+			p.move(s, p.lead(s, append(without(nodes, from), to)), why)
+		}
+	}
+}
+
+// spreadToWorkers moves replicas from idle nodes to workers, first for shards without any worker. A
+// new node may yet become a worker, so it keeps its replicas.
 func (p *plan) spreadToWorkers() {
+	staysIdle := func(n int) bool { return p.nodes[n].Idle && !p.nodes[n].New }
 	for have := 0; p.mixed && have < wantedWorkers; have++ {
 		for s := 1; s < len(p.shards) && p.left > 0; s++ {
 			nodes := p.shards[s].nodes
 			if !p.movable(s) || p.workers(nodes) != have {
 				continue
 			}
-			if from, to := p.workerFor(s); to >= 0 {
+			if from, to := p.workerFor(s, staysIdle); to >= 0 {
 				why := fmt.Sprintf("balance: from node %s, which runs no Own, to %s", p.nodes[from].ID, p.nodes[to].ID)
 				p.move(s, p.lead(s, append(without(nodes, from), to)), why)
 			}
@@ -63,23 +94,25 @@ func (p *plan) spreadToWorkers() {
 	}
 }
 
-// workerFor returns the least loaded worker that can take a replica of shard s from an idle node,
-// and the fullest such idle node. Both are -1 if there is none. A new node may yet become a worker,
-// so it keeps its replicas.
-func (p *plan) workerFor(s int) (from, to int) {
+// workerFor returns the least loaded worker that can take a replica of shard s from a node that may give
+// one, and the fullest such node. Both are -1 if there is none. An unfit worker is the last resort of a
+// shard without any worker.
+func (p *plan) workerFor(s int, mayGive func(n int) bool) (from, to int) {
 	from, to = -1, -1
 	nodes := p.shards[s].nodes
+	hasWorker := p.workers(nodes) > 0
 	for n, x := range p.nodes {
-		if x.Idle || x.New || x.Unfit {
+		unsuited := x.New || x.Unfit && hasWorker
+		if x.Idle || unsuited {
 			continue
 		}
-		accepts := p.free(nodes, n) && !p.full(n) && !p.isSlow(s, n)
-		if !accepts || to >= 0 && p.byLoad(n, to) >= 0 {
+		accepts := p.free(nodes, n) && !p.isSlow(s, n)
+		if !accepts || to >= 0 && cmp.Or(falseFirst(x.Unfit, p.nodes[to].Unfit), p.byLoad(n, to)) >= 0 {
 			continue
 		}
 		for _, old := range nodes {
-			mayGive := p.nodes[old].Idle && !p.nodes[old].New && p.keepsZones(nodes, old, x.zone)
-			if mayGive && (to != n || p.byLoad(old, from) > 0) {
+			gives := mayGive(old) && p.keepsZones(nodes, old, x.zone)
+			if gives && (to != n || p.byLoad(old, from) > 0) {
 				from, to = old, n
 			}
 		}
@@ -98,12 +131,4 @@ func (p *plan) orderWorkersFirst() {
 }
 
 // byIdleness orders workers before idle nodes.
-func (p *plan) byIdleness(a, b int) int {
-	switch x, y := p.nodes[a].Idle, p.nodes[b].Idle; {
-	case x == y:
-		return 0
-	case x:
-		return 1
-	}
-	return -1
-}
+func (p *plan) byIdleness(a, b int) int { return falseFirst(p.nodes[a].Idle, p.nodes[b].Idle) }

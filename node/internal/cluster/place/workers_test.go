@@ -85,3 +85,74 @@ func TestNext_SystemShardIsNoWork(t *testing.T) {
 		}
 	}
 }
+
+// Beside idle nodes, the shards of each worker pass to several other workers. Hardly any owner changes.
+func TestNext_SuccessorsBesideIdleNodes(t *testing.T) {
+	for _, shards := range []int{16, 64} {
+		for workers := 3; workers <= 8; workers++ {
+			for idle := 2; idle <= 7; idle++ {
+				c := newSpread(workers+idle, 1, shards+1)
+				for i := range c.Nodes {
+					c.Nodes[i].Idle = i >= workers
+				}
+				c.settle(t)
+				c.Together = 4
+				if w := c.settle(t); w.firsts > 1 {
+					t.Errorf("%d workers, %d idle: got %+v, want at most one other owner", workers, idle, w)
+				}
+				if err := c.checkInheritance(func(Shard) bool { return true }); err != nil {
+					t.Errorf("%d workers, %d idle, %d shards: %v", workers, idle, shards, err)
+				}
+			}
+		}
+	}
+}
+
+// checkInheritance checks that no successor of the selected shards inherits more than half of their owner's
+// shards, rounded up.
+func (c *cluster) checkInheritance(selected func(Shard) bool) error {
+	owned, inherited := map[string]int{}, map[[2]string]int{}
+	for _, s := range c.Shards[1:] {
+		owned[s.Nodes[0]]++
+		inherited[[2]string(s.Nodes)]++
+	}
+	for _, s := range c.Shards[1:] {
+		got, of := inherited[[2]string(s.Nodes)], owned[s.Nodes[0]]
+		if got > (of+1)/2 && selected(s) {
+			return fmt.Errorf("node %s inherits %d of the %d shards of node %s, want at most half", s.Nodes[1], got, of, s.Nodes[0])
+		}
+	}
+	return nil
+}
+
+// A shard's absent workers are replaced only after a restart's time, and only by a fit, proven worker
+// that keeps the zones apart. A replacement for another reason prefers a worker too.
+func TestNext_AbsentWorker(t *testing.T) {
+	for name, tt := range map[string]struct {
+		nodes, want string
+		unfit       bool
+	}{
+		"Away":            {nodes: "w/a!away x/a", want: "x"},
+		"Restarting":      {nodes: "w/a!brieflyaway x/a", want: "w"},
+		"NewStandIn":      {nodes: "w/a!away x/a!new", want: "w"},
+		"UnfitStandIn":    {nodes: "w/a!away x/a", unfit: true, want: "w"},
+		"StandInAddsZone": {nodes: "w/a!away x/d", want: "x"},
+		"StandInCrowds":   {nodes: "w/a!away x/b", want: "w"},
+		"Leaving":         {nodes: "w/a!leaving x/a", want: "x"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			in := Input{Replicas: 3, Moves: 9, Nodes: nodes(t, tt.nodes+" b/b c/c spare/a*9"), Shards: shards("spare,b,c!busy w,b,c")}
+			in.Nodes[1].Unfit = tt.unfit
+			for i := 2; i < len(in.Nodes); i++ {
+				in.Nodes[i].Idle = true
+			}
+			got := "w"
+			for _, m := range Next(in) {
+				got = m.Nodes[0]
+			}
+			if got != tt.want {
+				t.Errorf("got the preferred owner %s, want %s", got, tt.want)
+			}
+		})
+	}
+}

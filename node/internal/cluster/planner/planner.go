@@ -117,6 +117,7 @@ func (p *Planner) plan(ctx context.Context) (moving bool, err error) {
 	}
 	in.Moves = p.rt.Config.MaxMoves
 	moves := dropLeavingReplicas(p.decide(in, m, reports), in.Shards, m.Layouts, reports)
+	moves = p.restoreWorkers(ctx, moves, in, m.Layouts, reports)
 	// Concurrent writes share log entries. A stopping node may be waiting for dozens of moves.
 	errs := make([]error, len(moves))
 	var wg sync.WaitGroup
@@ -141,7 +142,7 @@ func (p *Planner) survey(ctx context.Context) (in place.Input, m *topology.Map, 
 	if err != nil {
 		return in, nil, nil, err
 	}
-	in.Replicas = p.cluster.ReplicasIn(m.Layouts[0])
+	in.Replicas, in.Together = p.cluster.ReplicasIn(m.Layouts[0]), p.rt.Config.MaxMoves
 	reports = p.queryUnreconciled(ctx, m)
 	for s, set := range m.Layouts {
 		shard := place.Shard{Busy: p.reconciledGeneration[s] != set.GetGeneration() || len(set.GetLeaving()) > 0}

@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/cluster/place"
+	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
 // workerGrace is how long a node still counts as a worker after its Own has ended or it has
@@ -39,4 +41,46 @@ func (h workerHistory) markIdle(in place.Input, member func(id string) (membersh
 		}
 		in.Nodes[i].Idle = !works
 	}
+}
+
+// restoreWorkers appends a move that cancels the replacement of a shard's only worker, if that worker has
+// returned before the new replica has caught up. Only a replica in the layout is given the ownership, so
+// the work would otherwise wait for the copy. It skips shards that already have a move.
+func (p *Planner) restoreWorkers(ctx context.Context, moves []place.Move, in place.Input, sets []*wire.ReplicaSet, reports []*wire.Identity) []place.Move {
+	if p.mu.Lock(ctx) != nil {
+		return moves
+	}
+	defer p.mu.Unlock()
+	for s := 1; s < len(sets); s++ {
+		shard, leaving := in.Shards[s], sets[s].GetLeaving()
+		if len(leaving) != 1 || hasMove(moves, s) {
+			continue
+		}
+		worker := leaving[0].GetNode()
+		voters := slices.DeleteFunc(slices.Clone(shard.Nodes), func(id string) bool { return !slices.Contains(shard.Voters, id) })
+		replacesOne := len(voters) == len(shard.Nodes)-1
+		hasWorker := reports[s].GetNode() == worker || slices.ContainsFunc(voters, p.runsOwn)
+		if reports[s] == nil || !replacesOne || hasWorker {
+			continue
+		}
+		if p.runsOwn(worker) && p.hasReturnedLocked(worker, in.Nodes, p.progress[s].since) {
+			why := "node " + worker + " is back, and no other replica runs Own"
+			moves = append(moves, place.Move{Shard: s, Nodes: slices.Insert(voters, 0, worker), Why: why})
+		}
+	}
+	return moves
+}
+
+// runsOwn reports whether a node calls Own and is not stopping.
+func (p *Planner) runsOwn(id string) bool {
+	m, _ := p.peers.Gossip.Member(id)
+	return m.Runs && peer.Staying(m)
+}
+
+// hasReturnedLocked reports whether a node was last seen to appear at the given time or later, and is
+// usable. Each return thus cancels a shard's move only once. A node that keeps crashing cancels nothing.
+func (p *Planner) hasReturnedLocked(id string, nodes []place.Node, since time.Duration) bool {
+	m, _ := p.peers.Gossip.Member(id)
+	usable := slices.ContainsFunc(nodes, func(n place.Node) bool { return n.ID == id && n.State == place.Usable })
+	return usable && !m.Shaky && p.aliveSince[id] >= since
 }
