@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -56,10 +57,27 @@ func (s *story) found(ctx context.Context) error {
 	if err := s.fleet.until(ctx, "every shard's job to run", func() bool { return len(s.fleet.shards) == shards }); err != nil {
 		return err
 	}
+	if err := s.awaitEvenSplit(ctx); err != nil {
+		return err
+	}
 	s.show.say("After %s they are a cluster. They split the work into %d shards; each shard has one owner:", since(begun), shards)
 	s.showOwners()
 	s.show.say("An owner has a token, a number that is higher each time a shard changes hands.")
 	return nil
+}
+
+// awaitEvenSplit waits until a process that started late has its share. The story does not depend on
+// that, so it continues after a while on a busy machine.
+func (s *story) awaitEvenSplit(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	members := s.fleet.cast.Members
+	lacksShare := func(p *procs.Member) bool { return len(s.fleet.owned(p)) < shards/len(members) }
+	err := s.fleet.until(ctx, "an even split", func() bool { return !slices.ContainsFunc(members, lacksShare) })
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
 }
 
 func (s *story) kill(ctx context.Context) error {
@@ -85,6 +103,8 @@ func (s *story) kill(ctx context.Context) error {
 	}
 	s.show.say("The others noticed and took over. After %s each shard has an owner with a higher token:", since(killed))
 	s.showTakeover(before, killed)
+	s.show.say("The two survivors share the work:")
+	s.showOwners()
 	return s.untilBilled(ctx, untilKill)
 }
 
