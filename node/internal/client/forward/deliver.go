@@ -22,6 +22,10 @@ import (
 // maxWaiting limits the requests that wait for all destinations. docs/limits.md lists it.
 const maxWaiting = 16384
 
+// hintPatience is how long a search trusts a hint so far that it asks no other candidate. Most handovers
+// end within that time, and a silent candidate would delay their requests.
+const hintPatience = 250 * time.Millisecond
+
 // A destination stands for keys that have the same holder. Their requests share a probe.
 type destination struct {
 	handler *Handler // set if the handler has its own Route
@@ -29,7 +33,10 @@ type destination struct {
 }
 
 // A search is one request's way to the holder. It proceeds in rounds, and waits for its turn between
-// them. A round ends when the next node to try has already been tried in that round.
+// them. A round follows the hints and tries the candidates, each node at most once.
+//
+// After hintPatience, no round may leave out a candidate. In a long queue a request gets only one turn, so
+// a backlog whose rounds all began with the same stale hint would never reach the holder.
 type search struct {
 	*Handler
 	w      http.ResponseWriter
@@ -44,6 +51,7 @@ type search struct {
 	timeout  time.Duration // of an attempt
 	pause    time.Duration
 	round    int
+	passed   int // how many candidates the round has considered
 	tries    int
 	visits   map[string]*visit // by node
 }
@@ -200,18 +208,37 @@ func (s *search) record(node string, result hop.Result) {
 // next returns the node for the next attempt. Before a new round, it waits for the request's turn.
 func (s *search) next(hint string, moved <-chan struct{}) (string, error) {
 	candidates := s.route.Candidates(s.route.Key)
-	node := cmp.Or(hint, candidates[s.tries%len(candidates)])
-	if s.visit(node).round < s.round {
+	if node, ok := s.nextInRound(hint, candidates); ok {
 		return node, s.whyOver()
 	}
 	s.round++
+	s.passed = 0
 	s.pause = syncx.Backoff(s.pause, base.FirstPause, base.MaxPause)
 	err := s.wait(moved)
 	// If the route has changed during the wait, it is more recent than the hint.
 	if likely := s.route.Likely(s.route.Key); likely != candidates[0] {
-		node = likely
+		return likely, err
 	}
-	return node, err
+	return cmp.Or(hint, candidates[0]), err
+}
+
+// nextInRound returns a node that the round has yet to try, or false if the round is over.
+func (s *search) nextInRound(hint string, candidates []string) (string, bool) {
+	if hint != "" && s.visit(hint).round < s.round {
+		return hint, true
+	}
+	if hint != "" && time.Since(s.trace.arrived) < hintPatience {
+		return "", false
+	}
+	// The count ends the round even if the route chooses its candidates at random.
+	for s.passed < len(candidates) {
+		node := candidates[s.passed]
+		s.passed++
+		if s.visit(node).round < s.round {
+			return node, true
+		}
+	}
+	return "", false
 }
 
 // whyOver returns nil if the round may go on. A holder also runs a request whose client has closed.
