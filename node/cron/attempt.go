@@ -130,6 +130,7 @@ func (r *runner) call(ctx context.Context, job Job) (err error) {
 func (r *runner) finish(ctx context.Context, job Job, result error, took time.Duration, interrupted bool) error {
 	if result != nil && !interrupted {
 		r.failures().Count(r.work)
+		r.ownFailure = job
 	}
 	err := r.record(ctx, func(st *state) error {
 		switch {

@@ -47,7 +47,8 @@ type Options struct {
 	// Zero means no limit, so a failing due time holds up the later ones.
 	MaxFailures int
 	// Backoff is the delay after the first failure of a due time. It doubles with each further
-	// failure, up to MaxBackoff. Jitter then adds up to a fifth. Zero means 1 s.
+	// failure, up to MaxBackoff. Jitter then adds up to a fifth. Zero means 1 s. A node on
+	// which the due time has failed waits a second longer, so that the other callers go first.
 	Backoff time.Duration
 	// MaxBackoff ends the doubling, and is at least Backoff. Zero means 5 min, or Backoff if longer.
 	MaxBackoff time.Duration

@@ -14,8 +14,12 @@ import (
 	"github.com/oarlock/oarlock/node/internal/upper/definitions"
 )
 
-// retryDelay is the pause after a call to the cluster has failed.
-const retryDelay = time.Second
+const (
+	// retryDelay is the pause after a call to the cluster has failed.
+	retryDelay = time.Second
+	// headStart is how much earlier the other callers retry a due time that has failed on this node.
+	headStart = time.Second
+)
 
 // Run takes part in the schedule with the given name, 1 to 200 bytes. For each due time, oldest
 // first, one of the calling nodes calls fn. Run blocks until ctx ends or the node closes, and then
@@ -64,6 +68,8 @@ type runner struct {
 	// on its own monotonic clock.
 	failed   node.Token
 	failedAt time.Time
+	// ownFailure is the latest attempt that has failed in this call.
+	ownFailure Job
 }
 
 func newRunner(n *node.Node, name string, s Schedule, o *Options, fn func(context.Context, Job) error) (*runner, error) {
@@ -222,7 +228,7 @@ func (r *runner) runDue(ctx context.Context, snap snapshot) (time.Duration, erro
 		r.warnHeld(due)
 		return min(idle, retryDelay), nil
 	}
-	if wait := r.backoffLeft(st.Attempt); wait > 0 {
+	if wait := r.backoffLeft(st.Attempt) + r.yieldTime(snap); wait > 0 {
 		return min(idle, wait), nil
 	}
 	agreed, _, err := r.clocks.median(ctx, snap)
@@ -297,6 +303,19 @@ func (r *runner) backoffLeft(a attempt) time.Duration {
 		r.failed, r.failedAt = a.Token, time.Now()
 	}
 	return withJitter(r.opts.backoff(a.Failures), r.store.prefix, a.Token) - time.Since(r.failedAt)
+}
+
+// yieldTime returns how much this node adds to the backoff, so that the other callers go first. The node
+// nearest to the shard's owner would otherwise win every retry, even if the function fails only there.
+// The node stops yielding once there has been an attempt for each other caller, so the callers take turns.
+func (r *runner) yieldTime(snap snapshot) time.Duration {
+	a := snap.state.Attempt
+	failedHere := a.Backoff && a.Due.Equal(r.ownFailure.Due)
+	attemptsSince, otherCallers := a.Count-r.ownFailure.Attempt, len(snap.clocks)-1
+	if !failedHere || attemptsSince >= otherCallers {
+		return 0
+	}
+	return bridge.Allow(r.clocks.node, headStart)
 }
 
 // permanent reports whether repeating the call that returned err cannot help.

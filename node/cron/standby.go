@@ -58,8 +58,11 @@ func hasFitCaller(n *node.Node, snap snapshot, schedule string) bool {
 }
 
 // awaitsVerdict reports whether this call is too young to trust its node's fitness, and the node
-// of the latest attempt is there to take the run.
+// of the latest attempt is there to take the run. A node whose attempt has failed yields the run instead.
 func (r *runner) awaitsVerdict(snap snapshot) bool {
+	if snap.state.Attempt.Backoff {
+		return false
+	}
 	history := snap.state.History
 	if time.Since(r.began) >= verdictDelay || len(history) == 0 || history[0].Node == r.clocks.node.Name() {
 		return false
