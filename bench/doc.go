@@ -47,6 +47,8 @@
 //   - put-random: like put, but each write goes to a random shard, as hashed keys do.
 //   - put-new: write a record under a new random key.
 //   - get: read a record linearizably.
+//   - update: increment one record that all clients share, by a read and a conditional write that
+//     are repeated until the write succeeds.
 //   - lock: acquire and release an uncontended lock.
 //   - handoff: acquire and release one lock that all clients want.
 //   - campaign: win and resign an uncontested election.

@@ -26,6 +26,7 @@ func etcd() harness.System {
 		Settings: []string{
 			"embed.Config: default, with fsync; heartbeat and election as the case says, 100 ms and 1 s unless named, which is the default",
 			"clientv3: one client in each process, connected to the member there; one Raft group for all shards",
+			"updates: one Get, then a transaction on the revision, which returns the current value if it fails",
 			"locks and elections: concurrency.Mutex and Election with the TTL that the case says, 5 s unless named (default: 60 s); one session in each process, more only where several wait for one name",
 		},
 		Elects: true,
@@ -122,6 +123,28 @@ func (s *etcdServer) Get(ctx context.Context, shard int, key string) error {
 		return errors.New("not found")
 	}
 	return err
+}
+
+// Update reads only once. A transaction that fails returns the current value for the next attempt.
+func (s *etcdServer) Update(ctx context.Context, shard int, key string, change func([]byte) []byte) error {
+	key = etcdKey(shard, key)
+	read, err := s.client.Get(ctx, key)
+	if err != nil {
+		return err
+	}
+	for found := read.Kvs; ; {
+		var old []byte
+		var revision int64
+		if len(found) > 0 {
+			old, revision = found[0].Value, found[0].ModRevision
+		}
+		unchanged := clientv3.Compare(clientv3.ModRevision(key), "=", revision)
+		r, err := s.client.Txn(ctx).If(unchanged).Then(clientv3.OpPut(key, string(change(old)))).Else(clientv3.OpGet(key)).Commit()
+		if err != nil || r.Succeeded {
+			return err
+		}
+		found = r.Responses[0].GetResponseRange().Kvs
+	}
 }
 
 func (s *etcdServer) Lock(ctx context.Context, shard int, name string) (harness.Release, error) {

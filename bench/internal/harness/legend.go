@@ -18,6 +18,7 @@ func terms() []term {
 		{PutNew, "each write has a new random key"},
 		{PutOn, "a long run of put, of which the second half counts"},
 		{Get, "a linearizable read"},
+		{Update, "read, change and write one record that all clients share"},
 		{Lock, "acquire and release an uncontended lock"},
 		{Handoff, "acquire and release one lock that all clients want"},
 		{Campaign, "win and resign an uncontested election"},

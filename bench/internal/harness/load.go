@@ -19,6 +19,7 @@ const (
 	PutNew    = "put-new"    // write a record under a new random key
 	Fill      = "fill"       // the same, for a fixed number of records
 	Get       = "get"        // read a record linearizably
+	Update    = "update"     // read, change and write one shared record
 	Lock      = "lock"       // acquire and release an uncontended lock
 	Handoff   = "handoff"    // acquire and release one shared lock; the latency is the wait
 	Campaign  = "campaign"   // win and resign an uncontested election
@@ -134,6 +135,8 @@ func (l *load) operation(ctx context.Context, s Server, c client) (func() (time.
 		}), nil
 	case Get:
 		return timed(func() error { return s.Get(ctx, c.Shard, name) }), s.Put(ctx, c.Shard, name, value)
+	case Update:
+		return timed(func() error { return s.Update(ctx, c.Shard, Update, increment) }), nil
 	case Routed:
 		host, ok := s.(TaskHost)
 		if !ok {
@@ -157,6 +160,12 @@ func scramble(value []byte) []byte {
 		binary.LittleEndian.PutUint64(rest, rand.Uint64())
 	}
 	return value
+}
+
+// increment returns the next value of a counter. An empty value counts as zero.
+func increment(old []byte) []byte {
+	count, _ := binary.Uvarint(old)
+	return binary.AppendUvarint(nil, count+1)
 }
 
 // watcher records the delay from each write to its event. The processes share the machine's wall

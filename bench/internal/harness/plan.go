@@ -59,7 +59,7 @@ func check() plan {
 		batches: func(p plan) []batch {
 			return []batch{{name: "all", spec: spec, measures: concat(
 				p.loads(Put, []int{1, 4}, []int{64}, 8), p.loads(Get, []int{1}, []int{64}, 1), p.loads(Lock, []int{1}, nil, 8),
-				p.loadsAt(Spread, PutRandom, 4, 64, 8),
+				p.loadsAt(Spread, PutRandom, 4, 64, 8), p.loadsAt(Spread, Update, 1, 0, 3),
 				p.loadsAt(Spread, Handoff, 1, 0, 3), p.loadsAt(Spread, Campaign, 1, 0, 1), p.loadsAt(Spread, Watch, 1, 0, 4),
 				[]measure{idle(10 * time.Millisecond), held(30, 10*time.Millisecond), departures(1, killed), departures(1, graceful)},
 				[]measure{churn(1, 1, time.Millisecond).of(ours()), fill(64, 8, 1).of(ours())},
@@ -111,6 +111,7 @@ func published() plan {
 			onBothDisks := concat(
 				p.loadsAt(Spread, Put, 16, 64, 8, 64, 512), p.loadsAt(Spread, PutRandom, 16, 64, 64),
 				p.loadsAt(Spread, Lock, 16, 0, 64), p.loadsAt(Owner, Put, 1, 64, 1),
+				p.loadsAt(Spread, Handoff, 1, 0, 16), p.loadsAt(Spread, Update, 1, 0, 3, 64),
 			)
 			return slices.Concat([]batch{
 				{name: "work", spec: defaults(), rounds: 9, only: both, measures: concat(
@@ -152,8 +153,8 @@ func full() plan {
 			all := []batch{
 				{name: "work", spec: defaults(), measures: concat(
 					p.loads(Put, []int{1, 16}, []int{64, 1024}, 1, 8, 64, 512), p.loads(Put, []int{4}, []int{64}, 512), p.loads(Get, []int{1}, []int{64}, 1, 64),
-					p.loads(Lock, []int{1, 16}, nil, 1, 64, 512), p.loadsAt(Spread, Handoff, 1, 0, 3, 65), p.loads(Campaign, []int{1}, nil, 1, 64), p.loadsAt(Spread, Watch, 1, 0, 4),
-					besideEtcd(p.loads(PutNew, []int{1, 16}, []int{64}, 64, 512), p.loadsAt(Spread, PutRandom, 16, 64, 64, 512)),
+					p.loads(Lock, []int{1, 16}, nil, 1, 64, 512), p.loadsAt(Spread, Handoff, 1, 0, 3, 16, 65), p.loads(Campaign, []int{1}, nil, 1, 64), p.loadsAt(Spread, Watch, 1, 0, 4),
+					besideEtcd(p.loads(PutNew, []int{1, 16}, []int{64}, 64, 512), p.loadsAt(Spread, PutRandom, 16, 64, 64, 512), p.loadsAt(Spread, Update, 1, 0, 3, 64)),
 					[]measure{idle(5 * time.Second)},
 				)},
 				{name: "writing on", spec: defaults(), rounds: 3, only: []string{"oarlock", "etcd"}, measures: p.lasting(20*time.Second, 64, 1024)},

@@ -69,6 +69,9 @@ type Server interface {
 	Put(ctx context.Context, shard int, key string, value []byte) error
 	// Get is linearizable. The key was put before.
 	Get(ctx context.Context, shard int, key string) error
+	// Update reads a record, passes its value to change, and writes the result unless the record has
+	// changed meanwhile. It repeats those steps until a write succeeds. A missing record is empty.
+	Update(ctx context.Context, shard int, key string, change func(old []byte) []byte) error
 	// Lock waits until this call, and no other on any member, holds the name.
 	Lock(ctx context.Context, shard int, name string) (Release, error)
 	// Campaign waits until this call is the elected leader for the name.
@@ -97,6 +100,11 @@ func (Unsupported) Put(context.Context, int, string, []byte) error { return erro
 
 // Get is not supported.
 func (Unsupported) Get(context.Context, int, string) error { return errors.ErrUnsupported }
+
+// Update is not supported.
+func (Unsupported) Update(context.Context, int, string, func([]byte) []byte) error {
+	return errors.ErrUnsupported
+}
 
 // Lock is not supported.
 func (Unsupported) Lock(context.Context, int, string) (Release, error) {

@@ -129,6 +129,11 @@ func (s *server) Get(ctx context.Context, shard int, key string) error {
 	return err
 }
 
+func (s *server) Update(ctx context.Context, shard int, key string, change func([]byte) []byte) error {
+	_, err := s.ShardAt(shard).Update(ctx, key, func(old []byte) ([]byte, error) { return change(old), nil })
+	return err
+}
+
 func (s *server) Lock(ctx context.Context, shard int, name string) (harness.Release, error) {
 	l, err := s.ShardAt(shard).Lock(ctx, name, nil)
 	if err != nil {
