@@ -60,7 +60,10 @@ type PutOptions struct {
 //
 // Get returns [ErrNotFound] if there is no record, and [ErrNoQuorum] if no owner was reached in
 // time. It can also fail with [ErrTooLarge], [ErrInvalid] or [ErrClosed].
-func (s *Shard) Get(ctx context.Context, key string) (_ Record, err error) {
+func (s *Shard) Get(ctx context.Context, key string) (Record, error) { return s.get(ctx, key, "") }
+
+// get implements Get. For an update, updater is this node, and the read yields to starving nodes.
+func (s *Shard) get(ctx context.Context, key, updater string) (_ Record, err error) {
 	if err := checkKey("get", key); err != nil {
 		return Record{}, err
 	}
@@ -68,7 +71,7 @@ func (s *Shard) Get(ctx context.Context, key string) (_ Record, err error) {
 	// Skip the fast path once ctx has ended. Otherwise a loop that relies on the resulting error
 	// would keep running, but only on the owner.
 	if ctx.Err() == nil {
-		if rec, done, err := s.getLocal(key); done {
+		if rec, done, err := s.getLocal(key, updater); done {
 			return rec, err
 		}
 	}
@@ -81,7 +84,7 @@ func (s *Shard) Get(ctx context.Context, key string) (_ Record, err error) {
 	if err != nil {
 		return Record{}, err
 	}
-	q := &wire.Read{Key: []byte(key)}
+	q := &wire.Read{Key: []byte(key), Updater: updater}
 	res := readStaleView(ctx, s, g, func(m *fsm.Machine) *wire.ReadResult { return query.Record(m, q) })
 	if res == nil {
 		res, err = g.router.Read(ctx, q)
@@ -96,14 +99,14 @@ func (s *Shard) Get(ctx context.Context, key string) (_ Record, err error) {
 }
 
 // getLocal is the fast path of Get. It reads directly if this node owns the shard.
-func (s *Shard) getLocal(key string) (rec Record, done bool, err error) {
+func (s *Shard) getLocal(key, updater string) (rec Record, done bool, err error) {
 	g := s.n.shardParts(s.ID())
 	hasUserReplica := g != nil && g.local.Replica() != nil && s.ID() != 0
 	if s.err != nil || !hasUserReplica || !s.n.rt.Calls.Enter() {
 		return Record{}, false, nil
 	}
 	defer s.n.rt.Calls.Leave()
-	r, found, ok := g.router.ReadLocal(key)
+	r, found, ok := g.router.ReadLocal(key, updater)
 	switch {
 	case !ok:
 		return Record{}, false, nil

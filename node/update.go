@@ -17,6 +17,9 @@ import (
 // fn must have no side effects. A node's updates of a contended record take turns, and those that
 // would miss their deadlines fail with [ErrOverloaded]. For counters, [Shard.Add] is much faster.
 //
+// If a node keeps losing to other nodes, their updates of the record wait for it, each time for at
+// most 250 ms. A slower fn can therefore still lose until ctx ends.
+//
 // If fn returns an error, Update returns it wrapped and changes nothing. Other errors are those of
 // [Shard.Put].
 func (s *Shard) Update(ctx context.Context, key string, fn func(old []byte) ([]byte, error)) (Revision, error) {
@@ -36,7 +39,7 @@ func (s *Shard) Update(ctx context.Context, key string, fn func(old []byte) ([]b
 		if err := update.AwaitTurn(ctx); err != nil {
 			return 0, fmt.Errorf("update %q: %w", key, err)
 		}
-		old, err := fresh.Get(ctx, key)
+		old, err := fresh.get(ctx, key, s.n.rt.ID.Node)
 		if err != nil && !base.IsShardReply(err, ErrNotFound) {
 			return 0, err
 		}

@@ -64,7 +64,7 @@ func (o *Ownership) handleQuery(ctx context.Context, q *wire.OwnerRequest, reply
 		}
 		return res != nil
 	case *wire.OwnerRequest_Read:
-		res := query.Record(o.Machine(), ask.Read)
+		res := o.read(ctx, ask.Read)
 		reply.Answer = &wire.OwnerReply_Read{Read: res}
 		return res != nil
 	case *wire.OwnerRequest_Identify:
@@ -107,6 +107,18 @@ func (o *Ownership) handleQuery(ctx context.Context, q *wire.OwnerRequest, reply
 		return page != nil
 	}
 	return false
+}
+
+// read returns a record, and tells an update whether it must yield to another node.
+func (o *Ownership) read(ctx context.Context, q *wire.Read) *wire.ReadResult {
+	if q.GetYields() {
+		o.Waiters.Turns.Await(ctx, string(q.GetKey()), q.GetUpdater())
+	}
+	res := query.Record(o.Machine(), q)
+	if res != nil && q.GetUpdater() != "" {
+		res.MustYield = o.Waiters.Turns.Delay(string(q.GetKey()), q.GetUpdater()) > 0
+	}
+	return res
 }
 
 // isMember reports whether a replica is or will be a member of the Raft group. If ok is false, the

@@ -989,7 +989,9 @@ func (x *Await) GetTook() bool {
 type Read struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	At            uint64                 `protobuf:"varint,2,opt,name=at,proto3" json:"at,omitempty"` // as it was at that revision, 0: now
+	At            uint64                 `protobuf:"varint,2,opt,name=at,proto3" json:"at,omitempty"`          // as it was at that revision, 0: now
+	Updater       string                 `protobuf:"bytes,3,opt,name=updater,proto3" json:"updater,omitempty"` // the node whose Update reads; up to 0.8.0, an owner ignores it
+	Yields        bool                   `protobuf:"varint,4,opt,name=yields,proto3" json:"yields,omitempty"`  // with updater: answer once the turns of other nodes have ended
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1038,11 +1040,26 @@ func (x *Read) GetAt() uint64 {
 	return 0
 }
 
+func (x *Read) GetUpdater() string {
+	if x != nil {
+		return x.Updater
+	}
+	return ""
+}
+
+func (x *Read) GetYields() bool {
+	if x != nil {
+		return x.Yields
+	}
+	return false
+}
+
 type ReadResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Found         bool                   `protobuf:"varint,1,opt,name=found,proto3" json:"found,omitempty"`
 	Record        *fsmpb.Record          `protobuf:"bytes,2,opt,name=record,proto3" json:"record,omitempty"`
-	Compacted     uint64                 `protobuf:"varint,3,opt,name=compacted,proto3" json:"compacted,omitempty"` // the revision is no longer kept, this is the oldest that is
+	Compacted     uint64                 `protobuf:"varint,3,opt,name=compacted,proto3" json:"compacted,omitempty"`                  // the revision is no longer kept, this is the oldest that is
+	MustYield     bool                   `protobuf:"varint,4,opt,name=must_yield,json=mustYield,proto3" json:"must_yield,omitempty"` // another node has a turn, so the updater should ask once more, with yields
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1096,6 +1113,13 @@ func (x *ReadResult) GetCompacted() uint64 {
 		return x.Compacted
 	}
 	return 0
+}
+
+func (x *ReadResult) GetMustYield() bool {
+	if x != nil {
+		return x.MustYield
+	}
+	return false
 }
 
 // ListRecords asks for a page of the records with from <= key < to.
@@ -4260,15 +4284,19 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x05Await\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x12\n" +
-	"\x04took\x18\x03 \x01(\bR\x04took\"(\n" +
+	"\x04took\x18\x03 \x01(\bR\x04took\"Z\n" +
 	"\x04Read\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x0e\n" +
-	"\x02at\x18\x02 \x01(\x04R\x02at\"p\n" +
+	"\x02at\x18\x02 \x01(\x04R\x02at\x12\x18\n" +
+	"\aupdater\x18\x03 \x01(\tR\aupdater\x12\x16\n" +
+	"\x06yields\x18\x04 \x01(\bR\x06yields\"\x8f\x01\n" +
 	"\n" +
 	"ReadResult\x12\x14\n" +
 	"\x05found\x18\x01 \x01(\bR\x05found\x12.\n" +
 	"\x06record\x18\x02 \x01(\v2\x16.oarlock.fsm.v1.RecordR\x06record\x12\x1c\n" +
-	"\tcompacted\x18\x03 \x01(\x04R\tcompacted\"\xa5\x01\n" +
+	"\tcompacted\x18\x03 \x01(\x04R\tcompacted\x12\x1d\n" +
+	"\n" +
+	"must_yield\x18\x04 \x01(\bR\tmustYield\"\xa5\x01\n" +
 	"\vListRecords\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\fR\x02to\x12\x0e\n" +

@@ -56,6 +56,10 @@ func (r *Router) Read(ctx context.Context, q *wire.Read) (*wire.ReadResult, erro
 	}
 	reply, _, err := r.Ask(ctx, "get", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Read{Read: q}})
 	ticket.Leave(err == nil)
+	if reply.GetRead().GetMustYield() { // The wait takes no room from other reads, and is no sign of load.
+		q.Yields = true
+		reply, _, err = r.Ask(ctx, "get", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Read{Read: q}})
+	}
 	if err == nil {
 		r.readCost.observe(admission.CostOf(len(reply.GetRead().GetRecord().GetValue())))
 	}

@@ -84,9 +84,14 @@ func (r *Router) replyTo(o *shard.Ownership, op *fsmpb.Op, res *fsmpb.Result, er
 
 // ReadLocal reads from the local state. It succeeds only if the lease is still valid after the
 // read, which proves that no other owner can have changed anything.
-func (r *Router) ReadLocal(key string) (rec fsm.Record, found, ok bool) {
+//
+// If the read belongs to an update, updater is this node. The read then fails during another node's turn.
+func (r *Router) ReadLocal(key, updater string) (rec fsm.Record, found, ok bool) {
 	o := r.Local.LastOwnership() // The lease is checked after the read.
 	if o == nil || o.Leaving() {
+		return fsm.Record{}, false, false
+	}
+	if updater != "" && o.Waiters.Turns.Delay(key, updater) > 0 {
 		return fsm.Record{}, false, false
 	}
 	m := o.Machine()

@@ -103,8 +103,8 @@ func (tab *Table) age(c fsm.Claimant, now time.Duration) time.Duration {
 	return max(now-tab.ages.since(waitKey{c.Session, c.Seq}, c.Token != 0, since), 0)
 }
 
-// NoteResults records since when operations have been waiting for locks, and which grants are now
-// being reported to their holders.
+// NoteResults records since when operations have been waiting for locks, which grants are now
+// being reported to their holders, and which nodes have won or lost a swap.
 func (tab *Table) NoteResults(ops []commit.Op, results []*fsmpb.Result) {
 	for i, r := range results {
 		op := ops[i].Op
@@ -121,6 +121,8 @@ func (tab *Table) NoteResults(ops []commit.Op, results []*fsmpb.Result) {
 			tab.ages.acknowledge(waitKey{fsm.Token(op.GetSession()), op.GetSeq()}, tab.clock.Now())
 		case op.GetCancelLock() != nil:
 			tab.ages.forget(waitKey{fsm.Token(op.GetSession()), op.GetCancelLock().GetSeq()})
+		case op.GetCompareAndSwap() != nil:
+			tab.Turns.noteSwap(tab.machine(), op, r.GetStatus())
 		}
 	}
 }

@@ -1,5 +1,6 @@
 // Package waiters answers an owner's long polls: for a queued lock, for a change of leader, and for
-// grant notices, which tell a holder that its grant was ended or should be given up.
+// grant notices, which tell a holder that its grant was ended or should be given up. It also makes
+// updates wait for a node that keeps losing the race for a record; see Turns.
 //
 // The table decides nothing. A wake-up only means that the state machine should be read again, so a
 // new owner starts with an empty table and loses nothing. The table also remembers which grants

@@ -11,6 +11,8 @@ import (
 
 // Table holds the long polls that one ownership answers.
 type Table struct {
+	Turns Turns
+
 	clock   env.Clock
 	machine func() *fsm.Machine
 	token   fsm.Token       // of the ownership
