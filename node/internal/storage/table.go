@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -33,7 +34,7 @@ func CheckTable(disk vfs.FS, uses *Uses, name string, read func(bytes int) bool)
 		_, err := table.file.ReadAt(buf, int64(h.Offset))
 		use.End()
 		if err == nil {
-			err = block.ValidateChecksum(table.reader.BlockReader().ChecksumType(), buf, h)
+			err = checkBlock(table.reader.BlockReader().ChecksumType(), buf, h)
 		}
 		if err != nil {
 			return tableError(disk.PathBase(name), err)
@@ -41,6 +42,20 @@ func CheckTable(disk vfs.FS, uses *Uses, name string, read func(bytes int) bool)
 		if !read(n) {
 			break
 		}
+	}
+	return nil
+}
+
+// checkBlock verifies a block that is followed by its trailer. After a mismatch, Pebble's own
+// ValidateChecksum searches for the flipped bit, which takes seconds in a large block.
+func checkBlock(kind block.ChecksumType, b []byte, h block.Handle) error {
+	if kind != block.ChecksumTypeCRC32c && kind != block.ChecksumTypeXXHash64 { // Checksum would panic.
+		return fmt.Errorf("unknown checksum type %d", kind)
+	}
+	data, compression, stored := b[:h.Length], b[h.Length], binary.LittleEndian.Uint32(b[h.Length+1:])
+	summer := block.Checksummer{Type: kind}
+	if summer.Checksum(data, compression) != stored {
+		return fmt.Errorf("block %d/%d: checksum mismatch", h.Offset, h.Length)
 	}
 	return nil
 }
