@@ -89,14 +89,37 @@ func (h *Host) needsNoSnapshot(shard, replica, index uint64) bool {
 	return h.c.Log.Committed(shard, replica) >= index || h.wasErased(Replica{shard, replica})
 }
 
-// awaitClosed waits until a replica's machine is closed. By then the machine has applied its last entries.
-func (h *Host) awaitClosed(ctx context.Context, id Replica) error {
-	h.mu.RLock()
-	m := h.stopped[id]
-	if s := h.replicas[id.Shard]; s != nil && s.replica == id.ID {
-		m = s.machine
+// receive implements raftnet.Config.Receive. A replica's directory exists from Start to Erase, but a leader
+// may send its state at any time. It never notices that a learner has fallen silent, so it even sends to a
+// replica that an earlier process has erased.
+func (h *Host) receive(shard, replica uint64, store func() bool) bool {
+	m := h.running(Replica{shard, replica})
+	if m == nil || m.receiving.Lock(m.ctx) != nil {
+		return false
 	}
-	h.mu.RUnlock()
+	defer m.receiving.Unlock()
+	return m.ctx.Err() == nil && store() // The machine may have closed before the lock was taken.
+}
+
+// running returns the machine of a replica that has been started and not stopped, or nil.
+func (h *Host) running(id Replica) *machine {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	if s := h.replicas[id.Shard]; s != nil && s.replica == id.ID {
+		return s.machine
+	}
+	return nil
+}
+
+// awaitClosed waits until a replica's machine is closed. By then the machine has applied its last entries,
+// and no snapshot is being stored in its directory.
+func (h *Host) awaitClosed(ctx context.Context, id Replica) error {
+	m := h.running(id)
+	if m == nil {
+		h.mu.RLock()
+		m = h.stopped[id]
+		h.mu.RUnlock()
+	}
 	if m == nil {
 		return nil
 	}
@@ -105,6 +128,10 @@ func (h *Host) awaitClosed(ctx context.Context, id Replica) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	if err := m.receiving.Lock(ctx); err != nil {
+		return err
+	}
+	m.receiving.Unlock()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.stopped, id)

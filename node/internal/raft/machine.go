@@ -46,6 +46,8 @@ type machine struct {
 	loop   sync.WaitGroup
 	closed syncx.Signal // fires when Close returns
 
+	receiving syncx.Mutex // held while a chunk of a snapshot is stored
+
 	calls    atomic.Int32              // in progress, of those that an apply worker makes or waits for
 	applying atomic.Pointer[time.Time] // when the update in progress began, or nil
 	applySem chan struct{}             // holds a token while held entries are applied
@@ -73,6 +75,7 @@ func newHeldUpdate(entries []sm.Entry, needs uint64) *heldUpdate {
 func newMachine(inner sm.IOnDiskStateMachine, id Replica, log *raftlog.Log, applies *atomic.Int32) *machine {
 	m := &machine{IOnDiskStateMachine: inner, id: id, log: log, applies: applies, applySem: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
+	m.receiving.Init()
 	// Dragonboat may never close a machine that it has not used, so the loop starts with the first update.
 	m.start = sync.OnceFunc(func() { m.loop.Go(m.applyLoop) }) // stops when the log fails, or at Close, which waits
 	return m

@@ -2,8 +2,11 @@ package raft
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/config"
@@ -17,7 +20,7 @@ import (
 // the group adds it. known means that the replica ran here before, so its log must exist.
 //
 // Start returns ErrBusy if the shard still runs here or the same replica is not unloaded yet, and
-// ErrErased after Erase.
+// ErrErased after Erase. After Stop, call AwaitShardClosed first.
 func (h *Host) Start(shard, replica uint64, members map[uint64]string, known bool) (err error) {
 	h.starting.Lock()
 	defer h.starting.Unlock()
@@ -112,6 +115,23 @@ func (h *Host) Stop(shard uint64) error {
 	}
 	if err != nil {
 		return fmt.Errorf("stop shard %d: %w", shard, err)
+	}
+	return nil
+}
+
+// AwaitShardClosed waits until all stopped replicas of the shard are closed. Dragonboat panics if a
+// worker finds a new replica in a shard of which it still holds another.
+func (h *Host) AwaitShardClosed(ctx context.Context, shard uint64) error {
+	h.mu.RLock()
+	stopped := slices.Collect(maps.Keys(h.stopped))
+	h.mu.RUnlock()
+	for _, id := range stopped {
+		if id.Shard != shard {
+			continue
+		}
+		if err := h.awaitClosed(ctx, id); err != nil {
+			return fmt.Errorf("wait until replica %d of shard %d is closed: %w", id.ID, shard, err)
+		}
 	}
 	return nil
 }

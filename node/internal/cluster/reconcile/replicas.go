@@ -93,6 +93,12 @@ func (rc *Reconciler) startReplica(local *shard.Local, id uint64, ranBefore, add
 	if !rc.MayRun(local, id) {
 		return nil, errReplacedGroup
 	}
+	// Keep the timeout short. The call is retried, and other local replicas may be waiting.
+	ctx, cancel := context.WithTimeout(rc.rt.Ctx, rc.rt.AttemptTimeout())
+	defer cancel()
+	if err := rc.raft.AwaitShardClosed(ctx, local.ID); err != nil {
+		return nil, err
+	}
 	recovered := owner.IsFirstReplica(id)
 	if recovered { // The node must not forget a group that has served.
 		if err := rc.cluster.SaveLayout(); err != nil {

@@ -18,8 +18,8 @@ import (
 )
 
 // Config configures a Factory. All fields are required except Boot, Lacks, Full, Durable, Has,
-// NoRoom, Bulk, Tried, Streaming, MayTell, Admit, Refused, Learn, Closed, Now, Announced, ProcessGone,
-// Committed, Diverged, Entries, Attendance and Logger.
+// NoRoom, Receive, Bulk, Tried, Streaming, MayTell, Admit, Refused, Learn, Closed, Now, Announced,
+// ProcessGone, Committed, Diverged, Entries, Attendance and Logger.
 type Config struct {
 	Transport transport.Transport
 	Self      string // this node's UUID
@@ -66,6 +66,9 @@ type Config struct {
 	// NoRoom, if set, reports whether the disk lacks room for an arriving snapshot. The snapshot is
 	// then refused, and the sender retries. NoRoom is called before each chunk is accepted.
 	NoRoom func(a SnapshotProgress) bool
+	// Receive, if set, calls store unless the local replica does not run, and reports the result of store.
+	// Dragonboat stores a chunk for any replica, and panics if that replica has no directory.
+	Receive func(shard, replica uint64, store func() bool) bool
 	// Bulk, if set, is called when much data is being sent to a remote replica, whose messages
 	// should then stay off the shared connection. It must not block.
 	Bulk func(shard, replica uint64)
@@ -152,6 +155,9 @@ func NewFactory(c Config) *Factory {
 	}
 	if c.NoRoom == nil {
 		c.NoRoom = func(SnapshotProgress) bool { return false }
+	}
+	if c.Receive == nil {
+		c.Receive = func(_, _ uint64, store func() bool) bool { return store() }
 	}
 	if c.Bulk == nil {
 		c.Bulk = func(uint64, uint64) {}

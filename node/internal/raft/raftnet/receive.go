@@ -167,7 +167,7 @@ func (n *Net) readChunks(c net.Conn, h hello) error {
 			// If dragonboat refuses this chunk, the data that it holds may belong to another
 			// connection.
 			part = pb.Chunk{}
-			err = catchPanic(func() { ok = n.chunks(chunk) })
+			err = catchPanic(func() { ok = n.storeChunk(chunk) })
 			if ok && !chunk.IsLastChunk() {
 				part = chunk
 				part.Data = nil
@@ -181,6 +181,11 @@ func (n *Net) readChunks(c net.Conn, h hello) error {
 			return err
 		}
 	}
+}
+
+// storeChunk hands a chunk to dragonboat, and reports whether it was accepted.
+func (n *Net) storeChunk(chunk pb.Chunk) bool {
+	return n.f.c.Receive(chunk.ShardID, chunk.ReplicaID, func() bool { return n.chunks(chunk) })
 }
 
 // discard makes dragonboat delete the received part of an interrupted snapshot. part is the last
@@ -198,7 +203,7 @@ func (n *Net) discard(part pb.Chunk) {
 	part.ChunkId, part.ChunkCount = 0, 1
 	part.FileChunkId, part.FileChunkCount = 0, 1
 	part.Data, part.HasFileInfo = nil, true // dragonboat then expects no header
-	_ = catchPanic(func() { n.chunks(part) })
+	_ = catchPanic(func() { n.storeChunk(part) })
 }
 
 // readFrame reads a non-empty frame, and fails if nothing arrives for idle. The timeout restarts

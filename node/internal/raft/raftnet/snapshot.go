@@ -54,7 +54,7 @@ func (s *snapshotConn) SendChunk(chunk pb.Chunk) error {
 		return fmt.Errorf("send chunk %d: %w", chunk.ChunkId, err)
 	}
 	if ack[0] != chunkAccepted {
-		s.n.f.lines.warn(s.n.f.c.Logger, "peer takes no snapshot; its disk may be nearly full", "peer", s.peer)
+		s.n.f.lines.warn(s.n.f.c.Logger, "peer takes no snapshot; its disk may be nearly full, or its replica may not run", "peer", s.peer)
 		return fmt.Errorf("send chunk %d: %w", chunk.ChunkId, errChunkRefused)
 	}
 	s.n.f.count.sentChunks.Add(1)
