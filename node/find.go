@@ -12,7 +12,7 @@ import (
 // Label returns the member's name, or its UUID if the name is unknown.
 func (m Member) Label() string { return cmp.Or(m.Name, m.ID) }
 
-// label returns the name of a node, or its UUID if gossip does not know the node.
+// label returns the name of a node, or its UUID if the name is unknown.
 func (n *Node) label(id string) string { return cmp.Or(n.peers.Name(id), id) }
 
 // FindMember returns the node of this cluster that has the given name or UUID. It does not contact
@@ -64,7 +64,7 @@ func (n *Node) clusterMembers() []membership.Member {
 	for _, s := range cl.Shards {
 		for _, r := range s.Present() {
 			if !slices.ContainsFunc(all, func(m membership.Member) bool { return m.ID == r.GetNode() }) {
-				all = append(all, membership.Member{Record: membership.Record{ID: r.GetNode()}, State: MemberFailed})
+				all = append(all, membership.Member{Record: membership.Record{ID: r.GetNode(), Name: n.peers.Name(r.GetNode())}, State: MemberFailed})
 			}
 		}
 	}

@@ -94,7 +94,7 @@ func (n *Node) member(m membership.Member) Member {
 }
 
 // memberOf returns the member with the given UUID. If gossip does not know the node, the result has
-// no name or address and is marked as failed.
+// no address and is marked as failed.
 func (n *Node) memberOf(id string) Member {
 	if id == "" {
 		return Member{}
@@ -105,7 +105,7 @@ func (n *Node) memberOf(id string) Member {
 	if name := peer.GuestName(id); name != "" { // A guest appears only while it has a session.
 		return Member{ID: id, Name: name, State: MemberAlive}
 	}
-	return Member{ID: id, State: MemberFailed, Agreed: n.inShardMap(id)}
+	return Member{ID: id, Name: n.peers.Name(id), State: MemberFailed, Agreed: n.inShardMap(id)}
 }
 
 // inShardMap reports whether the shard map lists the node.

@@ -30,7 +30,29 @@ func (c *Client) saveAddresses(peers map[string]string) {
 	}
 }
 
-// RememberAddresses keeps the address file up to date until ctx ends.
+// saveNames remembers the names that belong to the remembered addresses. Gossip does not know a node that
+// has been absent since the whole cluster stopped.
+func (c *Client) saveNames() {
+	names := map[string]string{}
+	for id := range c.Known.Peers() {
+		m, _ := c.Gossip.Member(id)
+		if name := c.Name(id); name != "" && !m.NoReplicas {
+			names[id] = name
+		}
+	}
+	if maps.Equal(names, c.dir.State().PeerNames) {
+		return
+	}
+	err := c.dir.Update(func(st *datadir.State) bool {
+		st.PeerNames = names
+		return true
+	})
+	if err != nil {
+		c.rt.Log.Warn("cannot save the names of the peers", "err", err)
+	}
+}
+
+// RememberAddresses keeps the stored addresses and names of the peers up to date until ctx ends.
 func (c *Client) RememberAddresses(ctx context.Context, cluster string, withReplicas func() []string) {
 	expired := func(id string) bool { return c.departedFor(id, departedLifetime) }
 	save := func() {
@@ -38,6 +60,7 @@ func (c *Client) RememberAddresses(ctx context.Context, cluster string, withRepl
 		maps.DeleteFunc(remembered, func(id, _ string) bool { return expired(id) && !c.stranded() })
 		members := slices.DeleteFunc(c.Gossip.Members(), func(m membership.Member) bool { return expired(m.ID) })
 		c.saveAddresses(datadir.MergeAddresses(remembered, members, c.rt.ID.Node, cluster, withReplicas()))
+		c.saveNames()
 	}
 	for wait := datadir.AddressSaveDelay; ; wait = datadir.AddressSaveInterval {
 		changed := c.Gossip.Changed()

@@ -13,9 +13,12 @@ import (
 // it receives missing replicas, and a process this old has heard of every live node.
 const Proven = 5 * time.Second
 
-// Name returns the name of a node or a guest, or "" if gossip does not know the node.
+// Name returns the name of a node or a guest, or "" if neither gossip nor the directory knows it.
 func (c *Client) Name(id string) string {
-	m, _ := c.Gossip.Member(id)
+	m, known := c.Gossip.Member(id)
+	if !known && c.dir != nil {
+		m.Name = c.dir.State().PeerNames[id]
+	}
 	return cmp.Or(m.Name, GuestName(id))
 }
 
@@ -26,8 +29,8 @@ func (c *Client) Label(id string) string {
 	if name == "" {
 		return id
 	}
-	namesakes := c.Gossip.Select(func(m membership.Member) bool { return m.Name == name })
-	if len(namesakes) > 1 && !c.isUp(id) {
+	namesakes := c.Gossip.Select(func(m membership.Member) bool { return m.Name == name && m.ID != id })
+	if len(namesakes) > 0 && !c.isUp(id) {
 		return fmt.Sprintf("%s (%.8s)", name, id)
 	}
 	return name

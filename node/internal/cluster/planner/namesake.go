@@ -16,18 +16,19 @@ import (
 // have appeared when the absent node left, or later. It must also be in its first start, so that two
 // nodes with one name cannot supersede each other in turns.
 func (p *Planner) superseded(id string, proven []string) bool {
-	old, known := p.peers.Gossip.Member(id)
-	if !known || p.rt.Config.ReplaceAfterChosen {
+	name := p.peers.Name(id)
+	if name == "" || p.rt.Config.ReplaceAfterChosen {
 		return false
 	}
-	namesakes := p.peers.Gossip.Select(func(m membership.Member) bool { return m.Name == old.Name && peer.Up(m) })
+	namesakes := p.peers.Gossip.Select(func(m membership.Member) bool { return m.Name == name && peer.Up(m) })
 	if len(namesakes) != 1 {
 		return false
 	}
 	namesake := namesakes[0]
 	// Gossip may notice the failure only after the namesake has joined.
 	appearedSince := p.age(namesake.ID) < p.rt.Clock.Now()-p.absent[id].since+peer.Probation
-	return appearedSince && namesake.Incarnation == 1 && slices.Contains(proven, namesake.ID)
+	_, seen := p.peers.Gossip.Member(id) // Otherwise the node left before this process began to watch.
+	return (appearedSince || !seen) && namesake.Incarnation == 1 && slices.Contains(proven, namesake.ID)
 }
 
 // endWait ends the wait for an absent node, also for later planners.

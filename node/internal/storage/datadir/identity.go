@@ -55,6 +55,11 @@ type State struct {
 	// Supported holds, for each format after base.LastImmediateFormat, the latest unbroken series of starts
 	// whose binaries supported that format. Only Open changes it.
 	Supported map[uint32]Starts `json:"supported,omitempty"`
+	// PeerNames has the names of the nodes in the AddressBook that can have replicas, by UUID. Releases up
+	// to 0.8.0 would drop the names from the address file. Replace the map to change it.
+	PeerNames map[string]string `json:"peer_names,omitempty"`
+	// Findings is the damage that package verify has found on this node.
+	Findings json.RawMessage `json:"findings,omitempty"`
 
 	// Plan is the decoded RawPlan, or nil. Save encodes it again.
 	Plan *wire.Plan `json:"-"`
