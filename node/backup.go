@@ -49,6 +49,9 @@ type BackupProgress struct {
 // call. Shards are copied one after another, so they are not consistent with each other. The
 // messages of package entity wait meanwhile, so that a restore neither loses nor repeats any.
 //
+// A replica in which [Node.Verify] or the daily checks have found damage is read only if no other
+// replica of its shard answers. [BackupInfo.Warnings] then says so.
+//
 // Backup has no default deadline. A slow w delays only those messages, and if w blocks for a minute,
 // they continue. It costs no memory, but keeps one
 // node's disk from reclaiming space. Backup cannot interrupt a blocked w, and does not sync or close
@@ -76,6 +79,9 @@ func (n *Node) Backup(ctx context.Context, w io.Writer, o *BackupOptions) (Backu
 		return BackupInfo{}, fmt.Errorf("back up: %w", err)
 	}
 	n.rt.Log.Info("wrote a backup", "source", info.Source, "bytes", info.Bytes, "took", n.rt.Env.Date().Sub(info.Time))
+	if len(info.Warnings) > 0 {
+		n.rt.Log.Warn("the backup has warnings", "warnings", info.Warnings)
+	}
 	result := backupInfoOf(info)
 	if !o.Unconfirmed {
 		if err := n.ConfirmBackup(ctx, result); err != nil {

@@ -33,7 +33,8 @@ type BackupInfo struct {
 	Shards []ShardBackup `json:"shards"`
 	// Missing lists the shards that it lacks. A live backup lacks none.
 	Missing []int `json:"missing,omitempty"`
-	// Warnings describe problems of a stale or salvaged backup. The texts are for people.
+	// Warnings describe problems of a stale or salvaged backup, and name the shards that had to be read
+	// from a replica that may be damaged. The texts are for people.
 	Warnings []string `json:"warnings,omitempty"`
 }
 

@@ -54,6 +54,7 @@ func (n *Node) newCluster(plan *wire.Plan) *cluster {
 	cl.shards = shard.NewSet(shard.Config{
 		Runtime: n.rt, Peers: n.peers, Dir: n.dir, Store: n.store, Cluster: cl.Cluster,
 		Workers: n.workers, Fitness: n.net.fitness, Moves: n.moves,
+		Doubt: func(id uint64) shard.Doubt { return cl.verify.Doubt(id) },
 		Duties: func(o *shard.Ownership) []shard.Duty {
 			duties := []shard.Duty{cl.reconciler.Members(o)}
 			if o.Local().ID == 0 {

@@ -25,6 +25,9 @@ const (
 	// leave the node. The node is fit again after a successful trial of one key, partition or shard, or if
 	// the move harms its peers. See [Config.IgnoreFailingWork] and docs/failing-work.md.
 	UnfitWork UnfitReason = "work"
+	// UnfitDamage means that the node has damaged files, or a replica that differs from the others; see
+	// [Node.Verify]. It applies even if the peers have damage too.
+	UnfitDamage UnfitReason = "damage"
 )
 
 // Describe returns a clause about the node, such as "its disk is nearly full". The text is for
@@ -47,6 +50,8 @@ func (r UnfitReason) Describe() string {
 		return "its work fails, but succeeds on other nodes"
 	case UnfitFullDisk:
 		return "its disk is nearly full"
+	case UnfitDamage:
+		return "its data is damaged"
 	}
 	return string(r)
 }
@@ -59,7 +64,7 @@ func unfitReason(r fitness.Reason) UnfitReason {
 	names := [...]UnfitReason{
 		fitness.Restarts: UnfitRestarts, fitness.Pauses: UnfitPauses, fitness.Network: UnfitNetwork,
 		fitness.SlowDisk: UnfitSlowDisk, fitness.Leases: UnfitLeases, fitness.FullDisk: UnfitFullDisk,
-		fitness.Busy: UnfitBusy, fitness.Work: UnfitWork,
+		fitness.Busy: UnfitBusy, fitness.Work: UnfitWork, fitness.Damage: UnfitDamage,
 	}
 	if int(r) >= len(names) {
 		return "other" // The reason is from a later release.

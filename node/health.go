@@ -278,7 +278,7 @@ func (h *Health) judge() {
 		h.Verdict = VerdictUnavailable
 	}
 	for _, m := range h.Members {
-		if m.Unfit == UnfitWork { // judgeWork reports that.
+		if m.Unfit == UnfitWork || m.Unfit == UnfitDamage { // judgeWork and memberProblems report these.
 			m.Unfit = ""
 		}
 		if trouble := m.trouble(); trouble != "" && m.Replicas > 0 {

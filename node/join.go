@@ -145,7 +145,7 @@ func (n *Node) startClusterTasks(cl *cluster) {
 	n.peers.TrackDepartures(cl.Nodes)
 	cl.shards.Run()
 	n.start(cl.renewer.Run)
-	n.start(n.net.fitness.Run)
+	n.start(func(ctx context.Context) { n.net.fitness.Run(ctx, cl.verify.HasFindings) })
 	n.start(func(ctx context.Context) { n.net.fitness.Work.Run(ctx, n.reachesAnyOwner) })
 	n.start(func(ctx context.Context) {
 		cl.balancer.Run(ctx, func(ctx context.Context) {
@@ -183,6 +183,7 @@ func (n *Node) startDiskTasks(cl *cluster, log *raftlog.Log) {
 	n.start(cl.upgrade.Run)
 	n.start(cl.verify.Recall)
 	n.start(cl.verify.Run)
+	n.start(cl.verify.RunScrubs)
 	n.start(cl.reconciler.Run)
 	n.start(cl.recovery.Run)
 	n.start(cl.recovery.NotifyExpelled)

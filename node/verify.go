@@ -46,7 +46,8 @@ type VerifyReport struct {
 
 // Verify looks for damage in the whole cluster now, as the cluster does daily. Each node with replicas
 // verifies the checksums of its tables. The replicas of each shard then compare their states at one log
-// index. Findings also make [Node.Health] degraded. Verify repairs nothing and moves nothing.
+// index. Verify repairs nothing. A finding makes [Node.Health] degraded and its node [UnfitDamage], so
+// that node hands its shards over. Backups and new replicas are copied from other nodes if possible.
 //
 // Nodes read at most 32 MiB/s, so Verify may block for minutes, and has no default deadline. Damage is
 // not an error: Verify fails only if ctx ends or with [ErrClosed].
@@ -84,7 +85,7 @@ func (n *Node) LastVerified(ctx context.Context) (time.Time, error) {
 
 func (n *Node) newVerifier(cl *cluster) *verify.Service {
 	return verify.New(verify.Config{
-		Runtime: n.rt, Peers: n.peers, Cluster: cl.Cluster, Disk: n.store, Routers: cl.routers.Routers,
+		Runtime: n.rt, Peers: n.peers, Cluster: cl.Cluster, Dir: n.dir, Disk: n.store, Routers: cl.routers.Routers,
 		Records: systemStore{n}, Ask: n.Ask, Changed: &n.calls.Problems.Changed, Daily: !n.cfg.NoDailyVerify,
 	})
 }

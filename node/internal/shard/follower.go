@@ -89,7 +89,7 @@ func (local *Local) Follow(ctx context.Context, q *wire.FollowRequest) *wire.Fol
 	// Unsteady includes unfitness, because owners of earlier releases do not read that from gossip.
 	unsteady := local.flapping.recent(rep.now(), local.rt.Timing()) || local.fitness.UnfitForShards()
 	stopping := local.yielding.Load() // The replica still votes, but is the last choice as an owner.
-	busy := local.workers.Runs(local)
+	busy := local.workers.Runs(local) || rep.Yields()
 	if r := local.Restriction(); r.Trial.Has(local.ID) {
 		unsteady = false
 	} else if r.Closed {

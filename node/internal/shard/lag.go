@@ -12,11 +12,15 @@ const (
 	minLagLimit         = 3 * time.Second
 )
 
+func (s *shared) lagLimit() time.Duration {
+	return s.rt.Allow(max(minLagLimit, lagElectionTimeouts*s.rt.Timing().Election))
+}
+
 // Lagging returns the sorted nodes whose voters do not follow the log: they have not responded for a
 // few seconds, lack entries that were committed that long ago, or have never caught up with this
 // leader. Unlike Follows, it sends nothing and never blocks.
 func (o *Ownership) Lagging() (nodes []string) {
-	limit := o.rt.Allow(max(minLagLimit, lagElectionTimeouts*o.rt.Timing().Election))
+	limit := o.lagLimit()
 	for id, node := range o.replica.Voting() {
 		if id != o.replica.ID && time.Since(o.raft.InSyncAt(o.local.ID, id, o.term.Load())) > limit {
 			nodes = append(nodes, node)

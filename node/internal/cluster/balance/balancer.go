@@ -203,14 +203,15 @@ func (b *Balancer) canTakeOver(ctx context.Context, o *shard.Ownership, to uint6
 	// If this replica is leaving the layout, defer to the callback only once, because there may be
 	// no other target.
 	runs, _ := b.workers.Room()
-	targetBusy := reply.GetBusy() && runs
+	target := b.candidateOf(local, local.NodeOf(to))
+	targetBusy := reply.GetBusy() && (runs || target.damaged) // A replica that yields also answers as busy.
 	if targetBusy && (local.Wanted(o.Replica().ID) || b.backoffs[b.keyOf(local, local.NodeOf(to))].delay == 0) {
 		return false, true
 	}
 	if !reply.GetUnsteady() {
 		return true, false
 	}
-	return !local.Wanted(o.Replica().ID) || b.ownCandidate(local).score() != b.candidateOf(local, local.NodeOf(to)).score(), false
+	return !local.Wanted(o.Replica().ID) || b.ownCandidate(local).score() != target.score(), false
 }
 
 // observe records since when each node has been alive and since when it has had a free slot.

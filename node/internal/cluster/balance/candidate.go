@@ -42,6 +42,8 @@ type candidate struct {
 	// there runs for this shard.
 	freeSlots int
 	unfit     bool
+	damaged   bool // The node is unfit because of damage.
+	yields    bool // see shard.Replica.Yields; known only for this node
 }
 
 // Ranks of candidate owners. Higher is better.
@@ -63,12 +65,17 @@ func (s candidate) rank() int {
 }
 
 // score orders candidates by rank, and then by fitness. Work that no fit node has room for thus
-// stays on an unfit node.
+// stays on an unfit node. Damage is worse than any other reason to be unfit.
 func (s candidate) score() int {
-	if s.unfit {
-		return 2 * s.rank()
+	switch {
+	case s.yields:
+		return 0
+	case s.damaged:
+		return 3*s.rank() + 1
+	case s.unfit:
+		return 3*s.rank() + 2
 	}
-	return 2*s.rank() + 1
+	return 3*s.rank() + 3
 }
 
 // chooseOwner returns the node that should own a shard, or "" if there is none. The candidates are
@@ -102,6 +109,7 @@ func (b *Balancer) ownCandidate(local *shard.Local) candidate {
 	runs, _ := b.workers.Room()
 	s := candidate{node: b.rt.ID.Node, runsOwn: runs && local.ID != 0, freeSlots: math.MaxInt, unfit: b.fitness.UnfitForShards()}
 	s.unfit = s.unfit || local.Restriction().Refuses(local.ID)
+	s.damaged, s.yields = b.fitness.Verdict() == fitness.Damage, local.Replica().Yields()
 	if b.workers.Waits(local) {
 		s.freeSlots = 0
 	}
@@ -111,7 +119,7 @@ func (b *Balancer) ownCandidate(local *shard.Local) candidate {
 // candidateOf describes another node as a candidate for a shard, according to gossip.
 func (b *Balancer) candidateOf(local *shard.Local, node string) candidate {
 	m, _ := b.peers.Gossip.Member(node)
-	s := candidate{node: node, unfit: fitness.UnfitForShards(m)}
+	s := candidate{node: node, unfit: fitness.UnfitForShards(m), damaged: fitness.HasDamage(m)}
 	if m.Runs && local.ID != 0 {
 		s.runsOwn, s.freeSlots = true, m.Room
 		if s.freeSlots < 0 {

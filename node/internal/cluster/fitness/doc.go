@@ -6,6 +6,7 @@
 // Crash loops are the exception: only the peers remember a node's earlier processes.
 //
 // Package work supplies one more reason: the user's work fails here, and succeeds on the peers.
+// Damage that package verify has found is a reason too, whatever the state of the peers.
 //
 // A node contacts its peers only while it suspects trouble, so a healthy cluster sends nothing.
 //

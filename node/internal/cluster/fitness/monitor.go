@@ -83,8 +83,9 @@ func (m *Monitor) Pinged(rtt time.Duration) {
 	}
 }
 
-// Run judges the node until ctx ends. Call it once the node belongs to a cluster.
-func (m *Monitor) Run(ctx context.Context) {
+// Run judges the node until ctx ends. Call it once the node belongs to a cluster. The function
+// damaged reports whether damage has been found on the node.
+func (m *Monitor) Run(ctx context.Context, damaged func() bool) {
 	m.mu.Lock()
 	// Gossip begins to ping after a random delay.
 	m.promptPing = time.Now().Add(m.pingInterval)
@@ -114,7 +115,7 @@ func (m *Monitor) Run(ctx context.Context) {
 			m.probeAll(ctx)
 		}
 		judged = now
-		m.publish(now)
+		m.publish(now, damaged())
 	}
 }
 
@@ -157,13 +158,13 @@ func (m *Monitor) endRound(now time.Time) bool {
 			m.suspected = now
 		}
 	}
-	sick := m.Verdict() != Fit && m.Verdict() != Work
+	sick := m.Verdict() != Fit && m.Verdict() != Work && m.Verdict() != Damage
 	return sick || now.Sub(m.suspected) < probeFor
 }
 
 // publish decides, and gossips the verdict if it has changed. After a failure, the next round tries
 // again.
-func (m *Monitor) publish(now time.Time) {
+func (m *Monitor) publish(now time.Time, damaged bool) {
 	m.mu.Lock()
 	m.judge.extraMargin = margin * time.Duration(m.probeStretch()-1)
 	m.judge.setLimits(limitsFor(m.rt.Timing().Election))
@@ -171,6 +172,9 @@ func (m *Monitor) publish(now time.Time) {
 	m.mu.Unlock()
 	if verdict.Slow() && m.pace.Own().Cause == timing.Busy { // The run queue delays every measurement.
 		verdict = Busy
+	}
+	if damaged && !verdict.Slow() {
+		verdict = Damage
 	}
 	if verdict == Fit && m.Work.Unfit() {
 		verdict = Work

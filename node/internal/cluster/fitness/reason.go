@@ -19,6 +19,9 @@ const (
 	Busy
 	// Work means that the user's work fails on the node, and succeeds on its peers; see package work.
 	Work
+	// Damage means that the node has damaged files, or a replica that differs from the others. It hides
+	// every reason that is not Slow.
+	Damage
 )
 
 // Of returns the verdict on a member. A crash loop counts before the member's new process has heard
@@ -35,6 +38,9 @@ func Of(m membership.Member) Reason {
 
 // UnfitForShards reports whether shards and their replicas should avoid a member.
 func UnfitForShards(m membership.Member) bool { return Of(m).concernsShards(m.FitForShards) }
+
+// HasDamage reports whether a member announces Damage, even if it also keeps restarting.
+func HasDamage(m membership.Member) bool { return Reason(m.Unfit) == Damage }
 
 func (r Reason) concernsShards(workIsElsewhere bool) bool {
 	return r != Fit && (r != Work || !workIsElsewhere)

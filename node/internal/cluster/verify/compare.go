@@ -52,6 +52,19 @@ func judge(samples []sample, replicas int) (v verdict) {
 	return v
 }
 
+// given revises a verdict with differences. A replica that was outvoted earlier may have been copied since,
+// so a majority that includes it does not show which copy is right.
+func (v verdict) given(earlier record) verdict {
+	if !slices.ContainsFunc(v.good, earlier.outvoted) {
+		return v
+	}
+	revised := verdict{compared: v.compared}
+	for _, id := range v.compared {
+		revised.different = append(revised.different, difference{id, !earlier.outvoted(id)})
+	}
+	return revised
+}
+
 // compare adds a shard to the check's verdict. A difference counts only if a second comparison confirms it.
 func (c *check) compare(ctx context.Context, shard int) {
 	first := c.compareOnce(ctx, shard)
@@ -101,7 +114,11 @@ func (c *check) compareOnce(ctx context.Context, shard int) verdict {
 			c.skip(s.replicaID, alone)
 		}
 	}
-	return v
+	if len(v.different) == 0 {
+		return v
+	}
+	earlier, _ := readRecord(ctx, c.Records) // Without the record, the majority decides.
+	return v.given(earlier)
 }
 
 // sample makes the replicas hash their states at one new entry.

@@ -55,3 +55,17 @@ func TestRecord_Due(t *testing.T) {
 		t.Error("no check is due after an unreadable record")
 	}
 }
+
+// A majority that includes a replica that was outvoted before neither clears that replica nor outvotes another.
+func TestVerdict_Given(t *testing.T) {
+	wrong, copied, good := replicaID{Replica: 1}, replicaID{Replica: 2}, replicaID{Replica: 3}
+	v := judge([]sample{{wrong, 1, 'a'}, {copied, 1, 'a'}, {good, 1, 'b'}}, 3)
+	got := v.given(record{Different: []difference{{wrong, false}}})
+	if want := []difference{{wrong, false}, {copied, true}, {good, true}}; len(got.good) > 0 || !slices.Equal(got.different, want) {
+		t.Errorf("after a lost vote: got %+v, want the differences %+v", got, want)
+	}
+	got = v.given(record{Different: []difference{{wrong, true}, {good, true}}})
+	if want := []difference{{good, false}}; len(got.good) != 2 || !slices.Equal(got.different, want) {
+		t.Errorf("after a tie: got %+v, want the differences %+v", got, want)
+	}
+}

@@ -84,7 +84,7 @@ func (s *Service) Answer(ctx context.Context, body []byte) ([]byte, error) {
 	case stepEnd:
 		s.endJob(q.Job)
 	case stepReload:
-		_, err = s.reload(ctx)
+		err = s.reload(ctx)
 	default:
 		err = fmt.Errorf("its release does not know the step %q", q.Step)
 	}

@@ -53,7 +53,12 @@ func decodeRecord(b []byte) (r record) {
 }
 
 // due reports whether the daily check should run. A date far in the future comes from a wrong clock.
-func (r record) due(now time.Time) bool { return now.Sub(r.Ended).Abs() >= period-tick/2 }
+func (r record) due(now time.Time) bool { return now.Sub(r.Ended).Abs() >= period-checkTick }
+
+// outvoted reports whether a check has found that the replica differs from the majority.
+func (r record) outvoted(id replicaID) bool {
+	return slices.Contains(r.Different, difference{replicaID: id})
+}
 
 // LastCheck returns when the last check of the cluster ended, or the zero time.
 func LastCheck(ctx context.Context, records Records) (time.Time, error) {
@@ -70,24 +75,24 @@ func readRecord(ctx context.Context, records Records) (record, error) {
 }
 
 // reload reads which of this node's replicas differ. A node without replicas reads nothing.
-func (s *Service) reload(ctx context.Context) (record, error) {
+func (s *Service) reload(ctx context.Context) error {
 	if !slices.Contains(s.Cluster.Nodes(), s.Runtime.ID.Node) {
-		return record{}, errNoReplica
+		return errNoReplica
 	}
 	if err := s.reloading.Lock(ctx); err != nil {
-		return record{}, err
+		return err
 	}
 	defer s.reloading.Unlock()
 	r, err := readRecord(ctx, s.Records)
 	if err != nil {
-		return r, err
+		return err
 	}
-	own := slices.DeleteFunc(slices.Clone(r.Different), func(d difference) bool { return d.Node != s.Runtime.ID.Node || !s.hasShard(d.Shard) })
+	own := slices.DeleteFunc(r.Different, func(d difference) bool { return d.Node != s.Runtime.ID.Node })
 	s.mu.Lock()
-	s.different = own
+	s.found.Different = own
 	s.mu.Unlock()
-	s.Changed.Notify()
-	return r, nil
+	s.saveFindings()
+	return nil
 }
 
 // store records the result of a check. An earlier difference stays until its replica is gone, or has been

@@ -3,7 +3,6 @@ package verify
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,14 +12,19 @@ import (
 	"github.com/oarlock/oarlock/node/internal/client/router"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/node/internal/storage/disk"
 )
 
 const (
 	firstScrubAfter = time.Minute
 	period          = 24 * time.Hour
-	// tick is how often a node looks whether a scrub or a check is due.
+	// tick is how often a node looks whether a scrub is due.
 	tick = time.Hour
+	// checkTick is how often the owner of the system shard looks whether a check is due.
+	checkTick = time.Minute
+	// firstCheckAfter keeps checks out of most rollouts.
+	firstCheckAfter = 8 * time.Minute
 
 	runbook = "take a backup before you stop a node, and see https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockdamagefound"
 )
@@ -30,6 +34,7 @@ type Config struct {
 	Runtime *base.Runtime
 	Peers   *peer.Client
 	Cluster *topology.Cluster
+	Dir     *datadir.Dir
 	Disk    *disk.Store
 	Routers []*router.Router // by shard
 	Records Records
@@ -50,49 +55,35 @@ type Service struct {
 
 	mu         sync.Mutex // guards the fields below
 	jobs       map[string]*job
-	damaged    []string      // describes the damaged files
+	found      findings
 	scrubbedAt time.Duration // when the last complete scrub ended
-	different  []difference  // of this node's replicas
 }
 
 // New returns a service that answers and coordinates checks. Only a node with a directory runs it.
 func New(c Config) *Service {
-	s := &Service{Config: c, jobs: map[string]*job{}, scrubbedAt: -period}
+	s := &Service{Config: c, jobs: map[string]*job{}, found: storedFindings(c.Dir.State()), scrubbedAt: -period}
 	s.coordinating.Init()
 	s.scrubbing.Init()
 	s.reloading.Init()
 	return s
 }
 
-// Recall reads which of this node's replicas differed before its restart. It tries until ctx ends.
+// Recall reads the differences that this node has missed while it was down. It tries until ctx ends.
 func (s *Service) Recall(ctx context.Context) {
 	if s.Runtime.ID.Incarnation == 1 {
 		return
 	}
 	for pause := time.Second; syncx.Sleep(ctx, pause); pause = syncx.Backoff(pause, time.Second, time.Minute) {
-		if _, err := s.reload(ctx); err == nil || errors.Is(err, errNoReplica) {
+		if err := s.reload(ctx); err == nil || errors.Is(err, errNoReplica) {
 			return
 		}
 	}
 }
 
-// Run scrubs this node's files a minute after its start and then daily, until ctx ends. While the node
-// owns the system shard, it also coordinates the cluster's daily check.
-func (s *Service) Run(ctx context.Context) {
-	// The first check waits for a tick, so that no check runs during a rollout. The local limit also
-	// holds if the result cannot be stored.
-	earliestCheck := s.Runtime.Clock.Now() + tick
+// RunScrubs scrubs this node's files a minute after its start and then daily, until ctx ends.
+func (s *Service) RunScrubs(ctx context.Context) {
 	for wait := firstScrubAfter; syncx.Sleep(ctx, wait); wait = tick {
-		last, err := s.reload(ctx)
-		if !s.Daily {
-			continue
-		}
-		now := s.Runtime.Clock.Now()
-		coordinates := err == nil && now >= earliestCheck && s.Routers[0].Local.Owned() != nil
-		if coordinates && last.due(s.Runtime.Env.Date()) {
-			earliestCheck = now + period - tick/2
-			_, _ = s.Check(ctx, func(Progress) {}) // It logs its result, and fails only when ctx ends.
-		}
+		_ = s.reload(ctx) // The next tick tries again.
 		if !s.scrubDue() {
 			continue
 		}
@@ -102,10 +93,41 @@ func (s *Service) Run(ctx context.Context) {
 	}
 }
 
+// Run coordinates the cluster's daily check while this node owns the system shard, until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	if !s.Daily || !syncx.Sleep(ctx, firstCheckAfter) {
+		return
+	}
+	var pause time.Duration // grows while checks do not count, because each of them scrubs all nodes
+	for {
+		wait := checkTick
+		if s.checkDue(ctx, s.Runtime.Env.Date()) {
+			_, _ = s.Check(ctx, func(Progress) {}) // It logs its result, and fails only when ctx ends.
+			pause = syncx.Backoff(pause, firstCheckAfter, period)
+			wait = pause
+		} else {
+			pause = 0
+		}
+		if !syncx.Sleep(ctx, wait) {
+			return
+		}
+	}
+}
+
+func (s *Service) checkDue(ctx context.Context, now time.Time) bool {
+	if s.Routers[0].Local.Owned() == nil {
+		return false
+	}
+	last, err := readRecord(ctx, s.Records)
+	return err == nil && last.due(now)
+}
+
+// scrubDue ignores Daily while files are known to be damaged, because only a scrub clears that finding.
 func (s *Service) scrubDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.Runtime.Clock.Now()-s.scrubbedAt >= period
+	wanted := s.Daily || len(s.found.Files) > 0
+	return wanted && s.Runtime.Clock.Now()-s.scrubbedAt >= period
 }
 
 // scrub verifies this node's files, and returns a description of the damage, or "".
@@ -119,49 +141,12 @@ func (s *Service) scrub(ctx context.Context) (damage string, err error) {
 		return "", err
 	}
 	s.mu.Lock()
-	s.damaged, s.scrubbedAt = files, s.Runtime.Clock.Now()
+	s.found.Files, s.scrubbedAt = files, s.Runtime.Clock.Now()
 	s.mu.Unlock()
-	s.Changed.Notify()
+	s.saveFindings()
 	if len(files) == 0 {
 		return "", nil
 	}
 	s.Runtime.Log.Error("the database has damaged files: "+runbook, "files", len(files), "err", files[0])
 	return describeFiles(files), nil
-}
-
-func describeFiles(damage []string) string {
-	if len(damage) == 1 {
-		return fmt.Sprintf("its database is damaged (%s): %s", damage[0], runbook)
-	}
-	return fmt.Sprintf("its database has %d damaged files (%s, and others): %s", len(damage), damage[0], runbook)
-}
-
-// Damage counts this node's damaged files, and its replicas that differ from the others.
-func (s *Service) Damage() (files, replicas int) {
-	damaged, different := s.findings()
-	return len(damaged), len(different)
-}
-
-// Problems describes what Damage counts. It does not block.
-func (s *Service) Problems() (all []string) {
-	damaged, different := s.findings()
-	if len(damaged) > 0 {
-		all = append(all, describeFiles(damaged))
-	}
-	return append(all, describeDifferences(different)...)
-}
-
-// findings leaves out the replicas that the node no longer runs.
-func (s *Service) findings() (damaged []string, different []difference) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, d := range s.different {
-		if rep := s.Routers[d.Shard].Local.Replica(); rep != nil && rep.ID == d.Replica {
-			different = append(different, d)
-		}
-	}
-	if len(s.damaged) == 0 {
-		return s.Disk.MetadataDamage(), different
-	}
-	return s.damaged, different
 }

@@ -54,6 +54,8 @@ type Store interface {
 type Replica struct {
 	// OnApplied, if set before Open, gets the size in bytes of the entries of each Update.
 	OnApplied func(size int)
+	// Withholds, if set before Open, reports whether the state must not be sent now.
+	Withholds func() bool
 	// Markers may be replaced before Open.
 	Markers *Markers
 
@@ -218,6 +220,9 @@ func (r *Replica) PrepareSnapshot() (any, error) {
 func (r *Replica) SaveSnapshot(pinned any, w io.Writer, stop <-chan struct{}) error {
 	s := pinned.(*fsm.Snapshot)
 	defer s.Close()
+	if r.Withholds != nil && r.Withholds() {
+		return sm.ErrSnapshotStreaming // Dragonboat tries again later.
+	}
 	if err := s.Save(w, stop); err != nil {
 		select {
 		case <-stop:

@@ -63,7 +63,7 @@ func (s *Server) Run(ctx context.Context) {
 func (s *Server) Handle(ctx context.Context, local *shard.Local, q *wire.BackupRequest) (*wire.BackupReply, error) {
 	remote := q.GetHeader().GetFrom() != s.rt.ID.Node
 	if q.GetCursor() == 0 {
-		return s.open(ctx, local, q.GetStale(), remote)
+		return s.open(ctx, local, q, remote)
 	}
 	c := s.take(q.GetCursor())
 	switch {
@@ -82,19 +82,23 @@ func (s *Server) Handle(ctx context.Context, local *shard.Local, q *wire.BackupR
 	return &wire.BackupReply{Items: items, Last: last}, err
 }
 
-func (s *Server) open(ctx context.Context, local *shard.Local, stale, remote bool) (*wire.BackupReply, error) {
+func (s *Server) open(ctx context.Context, local *shard.Local, q *wire.BackupRequest, remote bool) (*wire.BackupReply, error) {
+	doubt := local.Doubt()
+	if doubt != shard.NoDoubt && q.GetNoDoubt() { // Even describing the replica could fail the node.
+		return &wire.BackupReply{Doubt: doubt.String()}, nil
+	}
 	began := s.rt.Env.Date().UTC()
-	snapshot, replica, err := local.Pin(ctx, stale)
+	snapshot, replica, err := local.Pin(ctx, q.GetStale())
 	if err != nil {
 		return nil, err
 	}
 	c := &cursor{guard: s.store.Guard, snapshot: snapshot}
 	desc, err := c.describe(s.store.DB, int(local.ID), replica, raftlog.Entry{})
 	desc.Node = s.rt.ID.Node
-	if !stale {
+	if !q.GetStale() {
 		desc.Time = began
 	}
-	reply := &wire.BackupReply{Cursor: rand.Uint64() | 1}
+	reply := &wire.BackupReply{Cursor: rand.Uint64() | 1, Doubt: doubt.String()}
 	if err == nil {
 		reply.Copy, err = json.Marshal(desc)
 	}

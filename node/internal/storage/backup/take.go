@@ -19,6 +19,9 @@ import (
 // maxAttempts is how often a backup starts on one shard, if its source fails each time.
 const maxAttempts = 3
 
+// errDoubtful means that a replica was not opened because the checks for damage have a finding about it.
+var errDoubtful = errors.New("the replica is in doubt")
+
 // A Taker takes one backup of a running cluster.
 type Taker struct {
 	Runtime  *base.Runtime
@@ -66,12 +69,20 @@ func (t *Taker) copyShard(ctx context.Context, out *writer, local *shard.Local) 
 	if t.Header.Source == Stale {
 		open = t.openNewest
 	}
+	doubt := "" // explains a failure, because reading a damaged replica may have stopped its node
 	for attempt := 1; ; attempt++ {
-		r, err := open(ctx, local)
+		r, err := open(ctx, local, false)
+		if errors.Is(err, errDoubtful) {
+			doubt = fmt.Sprintf(" (%v)", err)
+			r, err = open(ctx, local, true)
+		}
 		if err != nil {
-			return err
+			return fmt.Errorf("%w%s", err, doubt)
 		}
 		err = out.copy(ctx, r.Copy, r)
+		if err == nil && r.doubt != "" {
+			out.warn("shard %d may be wrong: no healthy replica answered, so it was read from node %s, although %s", local.ID, t.Peers.Label(r.node), r.doubt)
+		}
 		if err != nil && ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -79,25 +90,38 @@ func (t *Taker) copyShard(ctx context.Context, out *writer, local *shard.Local) 
 			return err
 		}
 		if attempt == maxAttempts {
-			return fmt.Errorf("%w: %d attempts failed, the last on node %s: %w", base.ErrNoQuorum, attempt, r.node, err)
+			return fmt.Errorf("%w: %d attempts failed, the last on node %s: %w%s", base.ErrNoQuorum, attempt, r.node, err, doubt)
 		}
 	}
 }
 
-// openCurrent opens a replica that has all acknowledged writes. It tries for RequestTimeout.
-func (t *Taker) openCurrent(ctx context.Context, local *shard.Local) (*replicaReader, error) {
+// openCurrent opens a replica that has all acknowledged writes. It tries for RequestTimeout, unless
+// all running replicas are in doubt. The error matches errDoubtful if any replica was passed over for that.
+func (t *Taker) openCurrent(ctx context.Context, local *shard.Local, acceptDoubt bool) (*replicaReader, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.Runtime.Timing().Request)
 	defer cancel()
+	var doubt error
 	for pause := base.FirstPause; ; pause = syncx.Backoff(pause, base.FirstPause, base.MaxPause) {
 		var errs []error
+		mayAnswer := false
 		for _, node := range t.sources(local) {
-			r, err := t.open(ctx, local, node, false)
-			if err == nil {
+			switch r, err := t.open(ctx, local, node, acceptDoubt); {
+			case err == nil:
 				return r, nil
+			case errors.Is(err, errDoubtful):
+				doubt = err
+			default:
+				errs = append(errs, err)
+				mayAnswer = mayAnswer || t.isUp(node)
 			}
-			errs = append(errs, err)
+		}
+		if doubt != nil && !mayAnswer {
+			return nil, doubt
 		}
 		if !syncx.Sleep(ctx, pause) {
+			if doubt != nil {
+				return nil, doubt
+			}
 			// The replicas' errors are only text, because they may say ErrClosed of another node.
 			return nil, fmt.Errorf("%w: %v", base.ContextError(ctx, "find a current replica", false), errors.Join(errs...))
 		}
@@ -105,14 +129,14 @@ func (t *Taker) openCurrent(ctx context.Context, local *shard.Local) (*replicaRe
 }
 
 // openNewest opens the most advanced replica that answers.
-func (t *Taker) openNewest(ctx context.Context, local *shard.Local) (newest *replicaReader, err error) {
+func (t *Taker) openNewest(ctx context.Context, local *shard.Local, acceptDoubt bool) (newest *replicaReader, err error) {
 	for _, node := range t.sources(local) {
 		// Waiting for a dead node again for every shard could take a long time.
 		if t.silent[node] && (newest != nil || !t.Peers.Alive(node)) {
 			err = errors.Join(err, fmt.Errorf("node %s does not answer", node))
 			continue
 		}
-		switch r, failed := t.open(ctx, local, node, true); {
+		switch r, failed := t.open(ctx, local, node, acceptDoubt); {
 		case failed != nil:
 			err = errors.Join(err, failed)
 		case newest == nil:
@@ -131,34 +155,49 @@ func (t *Taker) openNewest(ctx context.Context, local *shard.Local) (newest *rep
 }
 
 // sources returns the nodes that may have a replica of the shard: this node first, and nodes that
-// seem to be down last.
+// seem to be down last. Nodes with problems come in between, because release 0.8.0 announces damage only
+// as a problem.
 func (t *Taker) sources(local *shard.Local) []string {
-	var first, last []string
+	var first, troubled, last []string
 	self := t.Runtime.ID.Node
 	if local.Replica() != nil {
 		first = append(first, self)
 	}
 	for _, r := range local.Present() {
-		switch node := r.GetNode(); {
+		node := r.GetNode()
+		switch m, _ := t.Peers.Gossip.Member(node); {
 		case node == self:
-		case t.Peers.Alive(node) && !t.silent[node]:
-			first = append(first, node)
-		default:
+		case !peer.Healthy(m) || t.silent[node]:
 			last = append(last, node)
+		case m.HasProblems:
+			troubled = append(troubled, node)
+		default:
+			first = append(first, node)
 		}
 	}
-	if len(first)+len(last) == 0 {
+	all := slices.Concat(first, troubled, last)
+	if len(all) == 0 {
 		return []string{self} // It explains that it has no replica.
 	}
-	return slices.Concat(first, last)
+	return all
 }
 
-func (t *Taker) open(ctx context.Context, local *shard.Local, node string, stale bool) (*replicaReader, error) {
+func (t *Taker) isUp(node string) bool {
+	m, known := t.Peers.Gossip.Member(node)
+	return known && peer.Up(m)
+}
+
+func (t *Taker) open(ctx context.Context, local *shard.Local, node string, acceptDoubt bool) (*replicaReader, error) {
 	r := &replicaReader{t: t, local: local, node: node}
 	limit := t.Runtime.Timing().Election + t.Runtime.AttemptTimeout()
-	reply, err := r.call(ctx, limit, &wire.BackupRequest{Stale: stale})
-	if err == nil {
-		r.cursor, err = reply.GetCursor(), json.Unmarshal(reply.GetCopy(), &r.Copy)
+	reply, err := r.call(ctx, limit, &wire.BackupRequest{Stale: t.Header.Source == Stale, NoDoubt: !acceptDoubt})
+	r.cursor, r.doubt = reply.GetCursor(), reply.GetDoubt()
+	switch {
+	case err != nil:
+	case r.cursor == 0:
+		err = fmt.Errorf("%w: %s", errDoubtful, r.doubt)
+	default:
+		err = json.Unmarshal(reply.GetCopy(), &r.Copy)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("node %s: %w", node, err)
@@ -173,6 +212,7 @@ type replicaReader struct {
 	local  *shard.Local
 	node   string
 	cursor uint64
+	doubt  string // why the replica may be damaged, or ""
 }
 
 func (r *replicaReader) next(ctx context.Context) (items []byte, last bool, err error) {

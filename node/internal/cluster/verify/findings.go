@@ -1,0 +1,104 @@
+package verify
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/oarlock/oarlock/node/internal/shard"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
+)
+
+// findings is the damage on this node. It is stored in the node's directory, so that a new process knows it
+// before any scrub, and without a quorum.
+type findings struct {
+	Files     []string     `json:"files,omitempty"` // describes the damaged files
+	Different []difference `json:"different,omitempty"`
+}
+
+// storedFindings takes unreadable findings for none, because the checks find the damage again.
+func storedFindings(st *datadir.State) (f findings) {
+	if json.Unmarshal(st.Findings, &f) != nil {
+		return findings{}
+	}
+	return f
+}
+
+// saveFindings announces and stores the findings after they may have changed.
+func (s *Service) saveFindings() {
+	s.Changed.Notify()
+	err := s.Dir.Update(func(st *datadir.State) bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		stored := storedFindings(st)
+		if slices.Equal(stored.Files, s.found.Files) && slices.Equal(stored.Different, s.found.Different) {
+			return false
+		}
+		st.Findings, _ = json.Marshal(s.found) // Strings and numbers always encode.
+		return true
+	})
+	if err != nil {
+		s.Runtime.Log.Warn("cannot save the findings of the checks for damage", "err", err)
+	}
+}
+
+// HasFindings reports whether Damage counts anything.
+func (s *Service) HasFindings() bool {
+	files, replicas := s.Damage()
+	return files+replicas > 0
+}
+
+// Doubt implements shard.Config.Doubt.
+func (s *Service) Doubt(id uint64) shard.Doubt {
+	files, different := s.findings()
+	i := slices.IndexFunc(different, func(d difference) bool { return d.Shard == int(id) })
+	switch {
+	case i >= 0 && !different[i].NoMajority:
+		return shard.Outvoted
+	case len(files) > 0:
+		return shard.DamagedFiles
+	case i >= 0:
+		return shard.Undecided
+	}
+	return shard.NoDoubt
+}
+
+func describeFiles(damage []string) string {
+	if len(damage) == 1 {
+		return fmt.Sprintf("its database is damaged (%s): %s", damage[0], runbook)
+	}
+	return fmt.Sprintf("its database has %d damaged files (%s, and others): %s", len(damage), damage[0], runbook)
+}
+
+// Damage counts this node's damaged files, and its replicas that differ from the others.
+func (s *Service) Damage() (files, replicas int) {
+	damaged, different := s.findings()
+	return len(damaged), len(different)
+}
+
+// Problems describes what Damage counts. It does not block.
+func (s *Service) Problems() (all []string) {
+	damaged, different := s.findings()
+	if len(damaged) > 0 {
+		all = append(all, describeFiles(damaged))
+	}
+	return append(all, describeDifferences(different)...)
+}
+
+// findings leaves out the replicas that the node no longer runs.
+func (s *Service) findings() (damaged []string, different []difference) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, d := range s.found.Different {
+		if !s.hasShard(d.Shard) {
+			continue
+		}
+		if rep := s.Routers[d.Shard].Local.Replica(); rep != nil && rep.ID == d.Replica {
+			different = append(different, d)
+		}
+	}
+	if len(s.found.Files) == 0 {
+		return s.Disk.MetadataDamage(), different
+	}
+	return s.found.Files, different
+}

@@ -1,0 +1,82 @@
+package shard
+
+import (
+	"slices"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// A Doubt is a finding that speaks against copying a replica. The highest applies.
+type Doubt int
+
+// The doubts.
+const (
+	NoDoubt      Doubt = iota
+	Undecided          // The replica differs from another, and no majority shows which is right.
+	DamagedFiles       // Reading the replica may fail the node.
+	Outvoted           // The replica differs from the majority.
+)
+
+// String returns a clause about the node, or "" for NoDoubt.
+func (d Doubt) String() string {
+	return [...]string{
+		Undecided:    "its copy differs from another copy",
+		DamagedFiles: "its files are damaged",
+		Outvoted:     "its copy differs from the majority",
+	}[d]
+}
+
+// Doubt returns what the checks for damage have found about the local replica. It does not block.
+func (local *Local) Doubt() Doubt { return local.doubt(local.ID) }
+
+// yieldFor is how long a replica leaves the shard to other owners after it has withheld its state.
+const yieldFor = time.Minute
+
+// A withholding has the times at which a leader first and last refused to send its state in a term.
+type withholding struct {
+	term        uint64
+	first, last time.Time
+}
+
+// withholdsState reports whether this leader should leave it to another voter to send the state. A doubtful
+// state would spread its damage, and two wrong copies outvote a good copy. Without a better source the
+// state is sent anyway, because the shard may need the receiver for its quorum.
+func (rep *Replica) withholdsState() bool {
+	doubt := rep.local.Doubt()
+	if doubt == NoDoubt {
+		return false
+	}
+	now := time.Now()
+	w := withholding{term: rep.View().Term, first: now, last: now}
+	if earlier := rep.withheld.Load(); earlier != nil && earlier.term == w.term {
+		w.first = earlier.first
+	}
+	isBetterSource := func(r *wire.Replica) bool {
+		m, _ := rep.peers.Gossip.Member(r.GetNode())
+		if r.GetId() == rep.ID || !rep.peers.Stays(m.ID) || fitness.HasDamage(m) && doubt != Outvoted {
+			return false
+		}
+		// A new leader may not have heard from the voter yet.
+		return min(now.Sub(w.first), now.Sub(rep.raft.InSyncAt(rep.local.ID, r.GetId(), w.term))) <= rep.lagLimit()
+	}
+	if !slices.ContainsFunc(rep.Voters(), isBetterSource) {
+		return false
+	}
+	if w.first.Equal(now) {
+		rep.rt.Log.Warn("leaving it to another replica to send the shard's state", "shard", rep.local.ID, "reason", doubt.String())
+	}
+	rep.withheld.Store(&w)
+	return true
+}
+
+// Yields reports whether another replica must own the shard in order to send its state, even if only this
+// node could work on the shard. The receiver may be nil.
+func (rep *Replica) Yields() bool {
+	if rep == nil {
+		return false
+	}
+	w := rep.withheld.Load()
+	return w != nil && time.Since(w.last) < yieldFor
+}
