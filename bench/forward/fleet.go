@@ -108,6 +108,11 @@ func awaitReady(ctx context.Context, addr string, p *proc.Process) error {
 		if err == nil {
 			return nil
 		}
+		select {
+		case <-p.Done():
+			return fmt.Errorf("%s has exited%s", addr, p.LogTail())
+		default:
+		}
 		if ctx.Err() != nil || time.Now().After(deadline) {
 			return fmt.Errorf("%s is not ready: %w%s", addr, err, p.LogTail())
 		}

@@ -132,7 +132,8 @@ func newDatabase(t *testing.T) *database {
 	dir, err := os.MkdirTemp("", "outbox-") // The server may run as a user who cannot enter t.TempDir.
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	d := &database{t: t, dir: dir, dsn: "user=postgres dbname=postgres host=" + dir}
+	host := strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(dir)
+	d := &database{t: t, dir: dir, dsn: "user=postgres dbname=postgres host='" + host + "'"}
 	d.pool, err = pgxpool.New(t.Context(), d.dsn)
 	must(t, err)
 	t.Cleanup(d.pool.Close)

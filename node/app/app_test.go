@@ -153,7 +153,11 @@ func TestRun_Lifecycle(t *testing.T) {
 
 	last := make(chan response, 1)
 	go func() { last <- get(public) }() // Stops with the service.
-	<-requested
+	select {
+	case <-requested:
+	case got := <-last:
+		t.Fatalf("got %+v before the handler ran\n%s", got, &log)
+	}
 	stop()
 	want := response{status: http.StatusServiceUnavailable, closes: true}
 	if got := get(public + "/readyz"); got != want {

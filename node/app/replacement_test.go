@@ -53,7 +53,7 @@ func TestRun_WaitsForReplacement(t *testing.T) {
 					t.Errorf("got %v, want the error of the work: %v", err, tt.fails)
 				}
 			}()
-			await(t, "the warning or the end", func() bool {
+			log.await(t, "the warning or the end", func() bool {
 				select {
 				case <-ended:
 					return true

@@ -35,7 +35,12 @@ func TestService_WithoutQuorum(t *testing.T) {
 	mux.Handle("/ops/", s.Handler())
 	server.Handler = mux
 	addr, stop := runOnLoopback(t, s, server.Serve)
-	work := <-working
+	var work context.Context
+	select {
+	case work = <-working:
+	case <-s.Node.Done():
+		t.Fatal("the service ended before its work began")
+	}
 	for path, want := range map[string]string{
 		"/": "own", "/readyz": "own", "/ops/livez": "ok", "/ops/readyz": "cluster", "/ops/metrics": "\noarlock_", "/ops/": "<html",
 	} {
