@@ -167,7 +167,9 @@ func (w *worker) call(ctx context.Context, t *task, part *Partition) {
 			return
 		}
 		pause = runs.Failed(err)
-		w.log.Warn("a partition's callback failed", "partition", part.id.index, "token", uint64(part.Token()), "err", err)
+		if !bridge.EndedByStop(w.n, err) {
+			w.log.Warn("a partition's callback failed", "partition", part.id.index, "token", uint64(part.Token()), "err", err)
+		}
 	}
 }
 

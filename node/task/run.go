@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/hold"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 var errExited = errors.New("the task ended its goroutine without returning")
@@ -132,6 +133,8 @@ func (r *run) noteReturn(err error) {
 	cause := context.Cause(r.ctx)
 	switch {
 	case err == nil:
+	case cause == nil && bridge.EndedByStop(runner.n, err):
+		runner.log.Debug("the node's stop has interrupted a task", "key", s.key, "err", err)
 	case cause == nil:
 		runner.log.Warn("a task failed", "key", s.key, "err", err)
 	case errors.Is(err, context.Canceled), errors.Is(err, cause):

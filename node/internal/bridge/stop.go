@@ -2,8 +2,10 @@ package bridge
 
 import (
 	"context"
+	"errors"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/cluster/departure"
 )
 
@@ -41,4 +43,10 @@ func StopTimeout(ctx context.Context) time.Duration {
 		return time.Until(end)
 	}
 	return 0
+}
+
+// EndedByStop reports whether err only says that the node's stop has ended a call such as RunOnce or Lead.
+// The context of the work that made the call may end a moment later.
+func EndedByStop(n Node, err error) bool {
+	return Stopping(n) && (errors.Is(err, base.ErrHandedOver) || errors.Is(err, base.ErrClosed))
 }

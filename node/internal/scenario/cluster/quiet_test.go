@@ -5,6 +5,7 @@ package cluster_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"testing"
@@ -55,7 +56,7 @@ func TestWarnings_CorrectService(t *testing.T) {
 		if text := log.String(); text != "" {
 			t.Errorf("got warnings in the log, want none:\n%s", text)
 		}
-		for _, kind := range []string{"own", "pool", "task", "per-key", "prepare", "lead", "job", "cron", "sync", "alarm", "message", "check"} {
+		for _, kind := range []string{"own", "pool", "task", "per-key", "prepare", "lead", "job", "job in own", "job in task", "cron", "sync", "alarm", "message", "check"} {
 			if _, ok := service.ran.Load(kind); !ok {
 				t.Errorf("no work of the kind %q has run", kind)
 			}
@@ -96,14 +97,19 @@ func (s *correctService) follow(ctx context.Context, n *node.Node, kind string) 
 	}
 }
 
+// job runs a job that lasts until ctx ends or the node stops.
+func (s *correctService) job(ctx context.Context, n *node.Node, kind, name string) error {
+	_, err := n.Shard(name).RunOnce(ctx, name, nil, func(ctx context.Context, _ *node.Run) ([]byte, error) { return nil, s.follow(ctx, n, kind) })
+	return err
+}
+
 // start runs the service on n. Its goroutines stop with the node.
 func (s *correctService) start(t *testing.T, n *node.Node) {
 	ctx := t.Context()
-	job := func(ctx context.Context, shard *node.Shard, kind string) error {
-		_, err := shard.RunOnce(ctx, kind, nil, func(ctx context.Context, _ *node.Run) ([]byte, error) { return nil, s.follow(ctx, n, kind) })
-		return err
-	}
-	go job(ctx, n.Shard("job"), "job")
+	go s.job(ctx, n, "job", "job")
+	go n.Own(ctx, nil, func(ctx context.Context, o node.Ownership) error {
+		return s.job(ctx, n, "job in own", fmt.Sprint("shard ", o.Shard().ID()))
+	})
 	go n.Own(ctx, nil, func(ctx context.Context, _ node.Ownership) error { return s.follow(ctx, n, "own") })
 	go n.Shard("lead").Lead(ctx, "lead", func(ctx context.Context, _ *node.Leadership) error { return s.follow(ctx, n, "lead") })
 	daily := &cron.Options{Logger: s.log, Start: time.Now().Add(-24 * time.Hour)} // A run is due at once.
@@ -130,7 +136,10 @@ func (s *correctService) startTasks(t *testing.T, n *node.Node, kind string, o *
 	go set.Sync(t.Context(), time.Second, func(ctx context.Context) (map[string]int, error) {
 		return map[string]int{"a": 0, "b": 0, "c": 0, "d": 0, "e": 0, "f": 0}, s.work(ctx, "sync", 5*time.Second)
 	})
-	go set.Run(t.Context(), func(ctx context.Context, _ *task.Task[int]) error { return s.follow(ctx, n, kind) })
+	go set.Run(t.Context(), func(ctx context.Context, run *task.Task[int]) error {
+		run.Go(func(ctx context.Context) error { return s.job(ctx, n, "job in task", kind+run.Key) })
+		return s.follow(ctx, n, kind)
+	})
 }
 
 func (s *correctService) startEntities(t *testing.T, n *node.Node) {

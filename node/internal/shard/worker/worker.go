@@ -3,6 +3,7 @@ package worker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/shard"
 )
 
@@ -27,7 +29,7 @@ func (reg *Registry) Run(ctx context.Context, set *work.Set, limit int, shards f
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	w := &worker{
-		rt: reg.rt, ctx: ctx, fn: fn, max: limit, set: set,
+		rt: reg.rt, peers: reg.peers, ctx: ctx, fn: fn, max: limit, set: set,
 		running:  map[*shard.Local]*shard.Ownership{},
 		waiting:  map[*shard.Local]bool{},
 		finished: map[*shard.Local]fsm.Token{},
@@ -52,11 +54,12 @@ func (reg *Registry) Run(ctx context.Context, set *work.Set, limit int, shards f
 
 // worker is one running call of Own. A slot is room for one shard within its limit.
 type worker struct {
-	rt  *base.Runtime
-	ctx context.Context
-	fn  Callback
-	set *work.Set
-	max int // most shards at a time; 0 means no limit
+	peers *peer.Client
+	rt    *base.Runtime
+	ctx   context.Context
+	fn    Callback
+	set   *work.Set
+	max   int // most shards at a time; 0 means no limit
 
 	mu       sync.Mutex // guards the fields below
 	closed   bool
@@ -237,7 +240,11 @@ func (w *worker) runOnce(o *shard.Ownership) error {
 	if err == nil || ctx.Err() != nil {
 		return nil
 	}
-	w.rt.Log.Warn("callback of Own failed", "shard", o.Local().ID, "token", uint64(o.Token()), "err", err)
+	// A node that stops ends calls such as RunOnce and Lead before it hands its shards over.
+	endedByStop := errors.Is(err, base.ErrHandedOver) || errors.Is(err, base.ErrClosed)
+	if !endedByStop || !w.peers.Gossip.Self().Leaves {
+		w.rt.Log.Warn("callback of Own failed", "shard", o.Local().ID, "token", uint64(o.Token()), "err", err)
+	}
 	return err
 }
 
