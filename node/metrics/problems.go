@@ -1,7 +1,10 @@
 package metrics
 
 import (
+	"context"
 	"strconv"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
@@ -32,4 +35,16 @@ func badValues(v local, emit emitFunc) {
 func damage(v local, emit emitFunc) {
 	emit(float64(v.damagedFiles), "file")
 	emit(float64(v.differentReplicas), "replica")
+}
+
+func verifySource() *source {
+	last := gauge("oarlock_last_verified_timestamp_seconds", "When the cluster's last check for damage ended, or 0 if there is none.")
+	read := func(ctx context.Context, n *node.Node) ([]prometheus.Metric, error) {
+		t, err := n.LastVerified(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return []prometheus.Metric{last.sample(float64(max(t.Unix(), 0)))}, nil
+	}
+	return &source{name: "verify", families: []family{last}, read: read}
 }

@@ -52,3 +52,16 @@ func TestCollector_Replicas(t *testing.T) {
 		})
 	})
 }
+
+// The time of the last check for damage is 0 until there has been one.
+func TestCollector_LastVerified(t *testing.T) {
+	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
+		scrape := collect(t, c.Node(0))
+		scrape().want(t, series{"last_verified_timestamp_seconds{}": 0, "source_up{verify}": 1})
+		report, err := c.Node(0).Verify(t.Context(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		scrape().want(t, series{"last_verified_timestamp_seconds{}": float64(report.Ended.Unix())})
+	})
+}
