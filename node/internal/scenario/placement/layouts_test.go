@@ -195,11 +195,11 @@ func TestLayout_WebAndWorkers(t *testing.T) {
 // A small or distant tie-breaker has a replica of every shard, so the other site continues without a node or a site.
 func TestLayout_TwoSites(t *testing.T) {
 	for name, tt := range map[string]struct {
-		weights   []int
-		roundTrip time.Duration
+		weights             []int
+		roundTrip, wantMost time.Duration
 	}{
-		"LowWeight": {weights: []int{20, 20, 20, 20, 1}},
-		"Distant":   {roundTrip: 220 * time.Millisecond},
+		"LowWeight": {weights: []int{20, 20, 20, 20, 1}, wantMost: 1500 * time.Millisecond},
+		"Distant":   {roundTrip: 220 * time.Millisecond, wantMost: 5 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runLayout(t, layout{zones: "AABB", later: "c", shards: 6, weights: tt.weights}, func(t *testing.T, s *service) {
@@ -215,12 +215,12 @@ func TestLayout_TwoSites(t *testing.T) {
 					}
 				}
 				s.Kill(0)
-				s.wantAllRunWithin(5 * time.Second)
+				s.wantAllRunWithin(tt.wantMost)
 				s.restart(0)
 				s.AwaitSettled()
 				s.Kill(0)
 				s.Kill(1)
-				s.wantAllRunWithin(5 * time.Second)
+				s.wantAllRunWithin(tt.wantMost)
 			})
 		})
 	}
