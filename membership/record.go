@@ -135,6 +135,9 @@ type Record struct {
 	// DrainAbandoned means that the drain in Drains has neither a caller nor progress, so the node may
 	// stay after all. Peers do not see this field either if the others fill the record.
 	DrainAbandoned bool
+	// SteadyWorker means that a call of Own by the program has run for a minute. Unlike Runs, it ignores
+	// the library's calls and handlers. Peers do not see this field either if the others fill the record.
+	SteadyWorker bool
 }
 
 // A Member is a node's record together with this node's view of its state.

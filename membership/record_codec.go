@@ -74,6 +74,7 @@ func encodeRecord(rec versionedRecord) ([]byte, error) {
 		Release:      rec.Release,
 
 		DrainAbandoned: rec.DrainAbandoned,
+		SteadyWorker:   rec.SteadyWorker,
 	}
 	if rec.Cluster != "" {
 		u, _ := parseUUID(rec.Cluster) // validated above
@@ -87,6 +88,9 @@ func encodeRecord(rec versionedRecord) ([]byte, error) {
 	}
 	if proto.Size(m) > MaxRecord {
 		m.Release = ""
+	}
+	if proto.Size(m) > MaxRecord { // This field only serves warnings, so it must not displace the rest.
+		m.SteadyWorker = false
 	}
 	if proto.Size(m) > MaxRecord {
 		m.Unfit, m.HasProblems, m.Delay, m.QuorumDelay = 0, false, 0, 0
@@ -160,6 +164,7 @@ func decodeRecord(b []byte) (versionedRecord, error) {
 			Release:      m.GetRelease(),
 
 			DrainAbandoned: m.GetDrainAbandoned(),
+			SteadyWorker:   m.GetSteadyWorker(),
 		},
 		revision: m.GetRevision(),
 		leaving:  m.GetPhase() == memberpb.Phase_PHASE_LEAVING,

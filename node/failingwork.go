@@ -33,8 +33,8 @@ func (h *Health) judgeWork(failing []work.Name) {
 	}
 }
 
-// ownWarnings describes the work that keeps failing on this node, and replicas that are too large for
-// its shutdown. Neither changes the verdict, because a rollout that waits for a healthy cluster may
+// ownWarnings describes the work that keeps failing or waits on this node, and replicas that are too large
+// for its shutdown. Neither changes the verdict, because a rollout that waits for a healthy cluster may
 // bring the fix. The texts omit the errors, which may quote the service's data.
 func (n *Node) ownWarnings() (all []string) {
 	byKind := map[base.WorkKind][]string{} // Many failures of one kind must not hide another kind.
@@ -47,7 +47,7 @@ func (n *Node) ownWarnings() (all []string) {
 	for kind, texts := range byKind {
 		all = append(all, firstWarnings(texts, fmt.Sprintf("warnings about failing work of the kind %q", kind))...)
 	}
-	all = append(all, firstWarnings(n.rt.Failures.Warnings(), "warnings about task sets or Live values")...)
+	all = append(all, firstWarnings(slices.Compact(n.rt.Failures.Warnings()), "warnings about task sets, locks or Live values")...)
 	if n.rt.Refusals.Recent() {
 		all = append(all, "calls are refused because of overload: reduce the load, or spread it over more keys or nodes")
 	}
@@ -88,7 +88,7 @@ func describeFailingKeys(s base.FailureSummary) string {
 	var text string
 	switch s.Kind {
 	case base.WorkOwn:
-		text = "the callback of Own keeps failing for shard " + s.FirstKey
+		text = fmt.Sprintf("the callback of %s keeps failing for shard %s", base.DescribeOwn(s.Name), s.FirstKey)
 	case base.WorkLead:
 		text = fmt.Sprintf("the leader of election %.128q keeps failing in shard %s", s.Name, s.FirstKey)
 	case base.WorkPool:

@@ -81,6 +81,9 @@ type ShardHealth struct {
 	// MajorityZone is the zone that holds most of the shard's voters, if there are several voters and
 	// such a zone. The shard stops if that zone is lost.
 	MajorityZone string
+	// Unattended means that some node has run [Node.Own] for a minute, but the shard's owner has started no
+	// callback for the shard in that time. An owner of release 0.8.0 or earlier does not report this.
+	Unattended bool
 }
 
 // ReplicaHealth describes one replica of a shard.
@@ -142,8 +145,10 @@ func (n *Node) Health(ctx context.Context) (Health, error) {
 		members[h.Members[i].ID] = &h.Members[i]
 	}
 	up := func(id string) bool { return members[id] != nil && members[id].Up }
+	workers := n.steadyWorkers(h.Members)
 	for i, owner := range owners {
 		s := shardHealth(i, cl.Shards[i].Layout(), owner, up)
+		s.Unattended = owner.GetUnattended() && len(workers) > 0
 		s.MajorityZone = s.majorityZone(members)
 		for _, r := range s.Replicas {
 			if m := members[r.Node]; m != nil {
@@ -165,7 +170,7 @@ func (n *Node) Health(ctx context.Context) (Health, error) {
 		h.Verdict = VerdictDegraded
 	}
 	h.judgeWork(n.net.fitness.Work.FailingEverywhere(ctx))
-	h.Warnings = append(h.Warnings, n.memberWarnings(ctx)...)
+	h.Warnings = slices.Concat(h.Warnings, h.unattendedWarnings(workers), h.surplusWarnings(workers), n.memberWarnings(ctx))
 	for _, foreign := range cl.Foreign() {
 		h.Warnings = append(h.Warnings, "gossip sees a node of another cluster: "+foreign)
 	}

@@ -68,8 +68,7 @@ func (h *Health) shortageWarnings() []string {
 	}
 	usable := 0
 	for _, m := range h.Members {
-		excluded := m.NoReplicas || m.Draining || m.Removed
-		if m.Up && !m.DiskLow && !excluded {
+		if m.Up && !m.DiskLow && m.mayOwn() {
 			usable++
 		}
 	}

@@ -24,11 +24,21 @@ type OwnOptions struct {
 	//
 	// A shard for which fn is running is never moved into another node's last free slot.
 	Max int
+
+	// Name tells this Own call from the others in the log, in the warnings of [Node.Health] and in the
+	// metrics of failures. It is optional, has up to 128 bytes, and does not affect where fn runs.
+	Name string
 }
+
+// maxOwnName is the longest OwnOptions.Name, in bytes.
+const maxOwnName = 128
 
 func (o *OwnOptions) validate() error {
 	if o.Max < 0 || o.Max > base.MaxShards {
 		return fmt.Errorf("own: %w: Max is %d: give 0 to %d", ErrInvalid, o.Max, base.MaxShards)
+	}
+	if len(o.Name) > maxOwnName {
+		return fmt.Errorf("own: %w: Name has %d bytes: give at most %d", ErrInvalid, len(o.Name), maxOwnName)
 	}
 	return nil
 }
@@ -144,7 +154,7 @@ func (o Ownership) Context(parent context.Context) context.Context {
 // one of its replicas, so the cluster moves replicas and ownerships to the nodes where Own runs.
 // While Own runs on none of a shard's replica nodes, no fn runs for that shard. Nodes know only
 // whether a peer runs any Own call, so if nodes make different calls, a shard gets only the
-// callbacks of its owner.
+// callbacks of its owner. [Node.Health] warns of shards that have had no callback for a minute.
 func (n *Node) Own(ctx context.Context, opts *OwnOptions, fn func(context.Context, Ownership) error) error {
 	if fn == nil {
 		return fmt.Errorf("own: %w: fn is nil", ErrInvalid)
@@ -163,7 +173,7 @@ func (n *Node) Own(ctx context.Context, opts *OwnOptions, fn func(context.Contex
 	}
 	set, leave := n.net.fitness.Work.JoinCallbacks(ctx, work.Name{Kind: base.WorkOwn}, work.Shards)
 	defer leave()
-	return n.workers.Run(ctx, set, opts.Max, userShards, func(ctx context.Context, o *shard.Ownership) error {
+	return n.workers.Run(ctx, opts.Name, set, opts.Max, userShards, func(ctx context.Context, o *shard.Ownership) error {
 		return fn(ctx, Ownership{o, n})
 	})
 }

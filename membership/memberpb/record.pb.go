@@ -117,6 +117,7 @@ type Record struct {
 	Waiting        bool   `protobuf:"varint,33,opt,name=waiting,proto3" json:"waiting,omitempty"`                                     // its readiness probe has failed, and has never passed
 	Release        string `protobuf:"bytes,34,opt,name=release,proto3" json:"release,omitempty"`                                      // the name of the program's release; the first field to be left out
 	DrainAbandoned bool   `protobuf:"varint,35,opt,name=drain_abandoned,json=drainAbandoned,proto3" json:"drain_abandoned,omitempty"` // with drains: nobody waits for the drain, and it makes no progress
+	SteadyWorker   bool   `protobuf:"varint,36,opt,name=steady_worker,json=steadyWorker,proto3" json:"steady_worker,omitempty"`       // a call of Own by the program has run for a minute
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -396,11 +397,18 @@ func (x *Record) GetDrainAbandoned() bool {
 	return false
 }
 
+func (x *Record) GetSteadyWorker() bool {
+	if x != nil {
+		return x.SteadyWorker
+	}
+	return false
+}
+
 var File_membership_memberpb_record_proto protoreflect.FileDescriptor
 
 const file_membership_memberpb_record_proto_rawDesc = "" +
 	"\n" +
-	" membership/memberpb/record.proto\x12\x15oarlock.membership.v1\"\xb3\b\n" +
+	" membership/memberpb/record.proto\x12\x15oarlock.membership.v1\"\xd8\b\n" +
 	"\x06Record\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x12\n" +
@@ -440,7 +448,8 @@ const file_membership_memberpb_record_proto_rawDesc = "" +
 	"\x0efit_for_shards\x18  \x01(\bR\ffitForShards\x12\x18\n" +
 	"\awaiting\x18! \x01(\bR\awaiting\x12\x18\n" +
 	"\arelease\x18\" \x01(\tR\arelease\x12'\n" +
-	"\x0fdrain_abandoned\x18# \x01(\bR\x0edrainAbandoned\x1a7\n" +
+	"\x0fdrain_abandoned\x18# \x01(\bR\x0edrainAbandoned\x12#\n" +
+	"\rsteady_worker\x18$ \x01(\bR\fsteadyWorker\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +

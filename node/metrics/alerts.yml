@@ -124,7 +124,12 @@ groups:
       - alert: OarlockAllKeysFailing
         expr: |
           sum by (cluster, namespace, job, kind, name) (oarlock_work_failing) >= 2
-            and sum by (cluster, namespace, job, kind, name) (oarlock_work_working) == 0
+            and (
+              sum by (cluster, namespace, job, kind, name) (oarlock_work_working) == 0
+              # All calls of Own share one series of oarlock_work_working, whatever their names.
+              or sum by (cluster, namespace, job, kind, name) (oarlock_work_failing{kind="own"})
+                and on (cluster, namespace, job) sum by (cluster, namespace, job) (oarlock_work_working{kind="own"}) == 0
+            )
             and on (cluster, namespace, job) oarlock_health{verdict="healthy"} == 0
         for: 1m
         labels:
@@ -197,6 +202,16 @@ groups:
         annotations:
           summary: The node owns shards on which no Own callback runs.
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockshardswaiting
+
+      # The range bridges the minute in which a shard's new owner does not report it yet.
+      - alert: OarlockShardsUnattended
+        expr: max by (cluster, namespace, job) (max_over_time(oarlock_shards_unattended[2m])) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Some node runs Own, but no callback runs for {{ $value }} of the shards.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockshardsunattended
 
       - alert: OarlockDiskProblem
         expr: oarlock_disk_problem == 1

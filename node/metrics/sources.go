@@ -19,14 +19,15 @@ func sources() []*source {
 
 func healthSource() *source {
 	var (
-		verdict   = gauge("oarlock_health", "1 for the cluster's verdict, as this node sees it.", "verdict")
-		tolerance = gauge("oarlock_failure_tolerance", "How many more nodes may fail before a shard loses its quorum.")
-		ownerless = gauge("oarlock_shards_without_owner", "Shards whose owner does not answer this node.")
-		degraded  = gauge("oarlock_shards_degraded", "Shards with a replica that is down or lags.")
-		lagging   = gauge("oarlock_member_lagging_replicas", "Replicas of a live node that do not follow the log.", "member")
-		replicas  = gauge("oarlock_replication_factor", "Replicas that each shard should have.")
-		zones     = gauge("oarlock_zones", "Zones of the nodes that have replicas.")
-		inOneZone = gauge("oarlock_shards_with_majority_zone", "Shards with most of their voters in one zone.")
+		verdict    = gauge("oarlock_health", "1 for the cluster's verdict, as this node sees it.", "verdict")
+		tolerance  = gauge("oarlock_failure_tolerance", "How many more nodes may fail before a shard loses its quorum.")
+		ownerless  = gauge("oarlock_shards_without_owner", "Shards whose owner does not answer this node.")
+		degraded   = gauge("oarlock_shards_degraded", "Shards with a replica that is down or lags.")
+		lagging    = gauge("oarlock_member_lagging_replicas", "Replicas of a live node that do not follow the log.", "member")
+		replicas   = gauge("oarlock_replication_factor", "Replicas that each shard should have.")
+		zones      = gauge("oarlock_zones", "Zones of the nodes that have replicas.")
+		inOneZone  = gauge("oarlock_shards_with_majority_zone", "Shards with most of their voters in one zone.")
+		unattended = gauge("oarlock_shards_unattended", "Shards that have had no callback for a minute, although some node runs Own.")
 	)
 	read := func(ctx context.Context, n *node.Node) ([]prometheus.Metric, error) {
 		h, err := n.Health(ctx)
@@ -41,19 +42,20 @@ func healthSource() *source {
 			// Zeros from a node without a cluster would hide an outage that all other nodes report.
 			return samples, nil
 		}
-		var without, down, concentrated float64
+		var without, down, concentrated, idle float64
 		for _, s := range h.Shards {
 			without += oneIf(s.Owner == "")
 			down += oneIf(slices.ContainsFunc(s.Replicas, func(r node.ReplicaHealth) bool { return !r.Up }))
 			concentrated += oneIf(s.MajorityZone != "")
+			idle += oneIf(s.Unattended)
 		}
 		for name, count := range laggingByName(h) {
 			samples = append(samples, lagging.sample(count, name))
 		}
-		samples = append(samples, replicas.sample(float64(h.Replicas)), zones.sample(countZones(h)), inOneZone.sample(concentrated))
+		samples = append(samples, replicas.sample(float64(h.Replicas)), zones.sample(countZones(h)), inOneZone.sample(concentrated), unattended.sample(idle))
 		return append(samples, tolerance.sample(float64(h.FailureTolerance)), ownerless.sample(without), degraded.sample(down)), nil
 	}
-	return &source{name: "health", families: []family{verdict, tolerance, ownerless, degraded, lagging, replicas, zones, inOneZone}, read: read}
+	return &source{name: "health", families: []family{verdict, tolerance, ownerless, degraded, lagging, replicas, zones, inOneZone, unattended}, read: read}
 }
 
 // laggingByName counts the lagging replicas. Names need not be unique.

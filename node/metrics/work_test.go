@@ -77,3 +77,17 @@ func TestByWork_Bounded(t *testing.T) {
 		t.Errorf("got %d series with the sum %v, want %d and 1000", count, sum, base.MaxWorkNames+2)
 	}
 }
+
+// Every node counts the shards that have no callback, and a failing call of Own has series with its name.
+func TestCollector_UnattendedShards(t *testing.T) {
+	harness.Run(t, 2, &nodetest.Options{Shards: 3, NoReplicas: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		owner, client := collect(t, c.Node(0)), collect(t, c.Node(1))
+		fail := func(context.Context, node.Ownership) error { return errors.New("no database") }
+		go c.Node(0).Own(t.Context(), &node.OwnOptions{Name: "billing", Max: 1}, fail) // Stops with the test.
+		time.Sleep(50 * time.Second)
+		client().want(t, series{"shards_unattended{}": 0})
+		time.Sleep(15 * time.Second)
+		client().want(t, series{"shards_unattended{}": 2})
+		owner().want(t, series{"shards_unattended{}": 2, "work_failing{own,billing}": 1})
+	})
+}

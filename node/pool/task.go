@@ -142,9 +142,13 @@ func (w *worker) startCallback(t *task, part *Partition) {
 	if t.fn == nil || !part.enter() {
 		return
 	}
+	ctx := t.ctx
+	if t.set != nil {
+		ctx = base.InCallback(ctx, fmt.Sprintf("the callback of pool %q for partition %d", w.name, part.id.index))
+	}
 	t.callbacks.Go(func() { // Stops when the callback returns. The partition's slot waits for that.
 		defer part.leave()
-		if ctx := part.Context(t.ctx); t.turns.acquire(ctx, nil) {
+		if ctx := part.Context(ctx); t.turns.acquire(ctx, nil) {
 			defer t.turns.release()
 			w.call(ctx, t, part)
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -91,7 +92,8 @@ func (m *mirror) newHolder(ctx context.Context, sc scope) (*holder, error) {
 	if err := m.catchUp(ctx); err != nil {
 		return nil, err
 	}
-	h := &holder{scope: sc, runner: m.runner, mirror: m, values: base.InForeground(context.WithoutCancel(ctx)), supervisors: map[string]*supervisor{}}
+	values := base.InCallback(base.InForeground(context.WithoutCancel(ctx)), fmt.Sprintf("a task of set %q", m.runner.name))
+	h := &holder{scope: sc, runner: m.runner, mirror: m, values: values, supervisors: map[string]*supervisor{}}
 	return h, m.runner.placer.initHolder(ctx, h)
 }
 

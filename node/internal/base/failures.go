@@ -50,6 +50,7 @@ const (
 	WorkCheck    WorkKind = "check"
 	WorkDiscover WorkKind = "discover"
 	WorkLive     WorkKind = "live" // only for SetWarning
+	WorkLock     WorkKind = "lock" // only for SetWarning
 )
 
 // Work names a callback that the node runs again after an error.

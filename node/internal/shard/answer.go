@@ -70,6 +70,7 @@ func (o *Ownership) handleQuery(ctx context.Context, q *wire.OwnerRequest, reply
 	case *wire.OwnerRequest_Identify:
 		id := &wire.Identity{Node: o.rt.ID.Node, Token: uint64(o.token), Revision: uint64(o.Machine().Revision())}
 		id.Lagging, id.Recent = o.Lagging(), o.Recent()
+		id.Unattended = o.local.workers.Unattended(o)
 		id.Format = o.replica.format.Load()
 		id.RecoveryBase = o.local.Layout().GetRecovery().GetBase()
 		reply.Answer = &wire.OwnerReply_Identity{Identity: id}

@@ -29,6 +29,8 @@ type Workers interface {
 	RunsUnder(o *Ownership) bool
 	// Lingers reports whether a callback has outlived its ownership and still has time to return.
 	Lingers(local *Local) bool
+	// Unattended reports whether o has long been without a callback of the program.
+	Unattended(o *Ownership) bool
 }
 
 // Duty is a controller that lives as long as one ownership.

@@ -1564,6 +1564,7 @@ type Identity struct {
 	Recent        bool                   `protobuf:"varint,10,opt,name=recent,proto3" json:"recent,omitempty"`                                  // the ownership is so new that a healthy voter may still be lagging
 	RecoveryBase  uint64                 `protobuf:"varint,120,opt,name=recovery_base,json=recoveryBase,proto3" json:"recovery_base,omitempty"` // see Recovery
 	Format        uint32                 `protobuf:"varint,11,opt,name=format,proto3" json:"format,omitempty"`                                  // of the shard; 0.5.0 leaves it zero
+	Unattended    bool                   `protobuf:"varint,12,opt,name=unattended,proto3" json:"unattended,omitempty"`                          // the owner has started no callback of Own for a minute; 0.8.0 leaves it false
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1680,6 +1681,13 @@ func (x *Identity) GetFormat() uint32 {
 		return x.Format
 	}
 	return 0
+}
+
+func (x *Identity) GetUnattended() bool {
+	if x != nil {
+		return x.Unattended
+	}
+	return false
 }
 
 // Belongs asks whether a replica is a member of the group, which is read from a majority.
@@ -4328,7 +4336,7 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\brevision\x18\x04 \x01(\x04R\brevision\x12\x1c\n" +
 	"\tcompacted\x18\x05 \x01(\x04R\tcompacted\"1\n" +
 	"\bIdentify\x12%\n" +
-	"\x0elagging_shards\x18\x01 \x03(\rR\rlaggingShards\"\xc3\x02\n" +
+	"\x0elagging_shards\x18\x01 \x03(\rR\rlaggingShards\"\xe3\x02\n" +
 	"\bIdentity\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x1a\n" +
@@ -4342,7 +4350,10 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x06recent\x18\n" +
 	" \x01(\bR\x06recent\x12#\n" +
 	"\rrecovery_base\x18x \x01(\x04R\frecoveryBase\x12\x16\n" +
-	"\x06format\x18\v \x01(\rR\x06format\"#\n" +
+	"\x06format\x18\v \x01(\rR\x06format\x12\x1e\n" +
+	"\n" +
+	"unattended\x18\f \x01(\bR\n" +
+	"unattended\"#\n" +
 	"\aBelongs\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\x04R\areplica\"#\n" +
 	"\tBelonging\x12\x16\n" +

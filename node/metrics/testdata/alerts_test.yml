@@ -158,6 +158,41 @@ tests:
               summary: The node owns shards on which no Own callback runs.
               runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockshardswaiting
 
+  # In job a, the shards change their owner once. In job b, they get a worker after two minutes.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_shards_unattended{job="a",instance="a1"}', values: '2 2 2 0 2 2 2'}
+      - {series: 'oarlock_shards_unattended{job="a",instance="a2"}', values: '2 2 2 0 2 2 2'}
+      - {series: 'oarlock_shards_unattended{job="b",instance="b1"}', values: '2 2 0x4'}
+    alert_rule_test:
+      - alertname: OarlockShardsUnattended
+        eval_time: 4m
+      - alertname: OarlockShardsUnattended
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: a, severity: warning}
+            exp_annotations:
+              summary: Some node runs Own, but no callback runs for 2 of the shards.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockshardsunattended
+
+  # A call of Own with a name fails for all shards in job a, and for some shards in job b.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_work_failing{job="a",instance="a1",kind="own",name="billing"}', values: '4x2'}
+      - {series: 'oarlock_work_working{job="a",instance="a1",kind="own"}', values: '0x2'}
+      - {series: 'oarlock_work_failing{job="b",instance="b1",kind="own",name="billing"}', values: '2x2'}
+      - {series: 'oarlock_work_working{job="b",instance="b1",kind="own"}', values: '2x2'}
+      - {series: 'oarlock_health{job="a",instance="a1",verdict="healthy"}', values: '0x2'}
+      - {series: 'oarlock_health{job="b",instance="b1",verdict="healthy"}', values: '0x2'}
+    alert_rule_test:
+      - alertname: OarlockAllKeysFailing
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {job: a, kind: own, name: billing, severity: critical}
+            exp_annotations:
+              summary: All work of the kind own fails in billing.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockallkeysfailing
+
   - interval: 1m
     input_series:
       - {series: 'oarlock_disk_problem{job="a",instance="a1"}', values: '1x9'}

@@ -282,6 +282,8 @@ func (a *acquisition) awaitGrant(ctx context.Context) (result *fsmpb.Result, _ e
 	defer func() { leave(result != nil && result.GetStatus() == fsmpb.Result_OK) }()
 	a.session.manager.listener.queued.Add(1)
 	defer a.session.manager.listener.queued.Add(-1)
+	wait := lockWait{began: time.Now()}
+	defer wait.end(a)
 	for confirmed := false; ; {
 		reply, _, err := a.session.router.Ask(ctx, "wait for "+a.req.What, &wire.OwnerRequest{Ask: &wire.OwnerRequest_Await{Await: &wire.Await{Session: uint64(a.session.ID()), Seq: a.seq, Took: confirmed}}})
 		res := reply.GetResult()
@@ -302,6 +304,7 @@ func (a *acquisition) awaitGrant(ctx context.Context) (result *fsmpb.Result, _ e
 			return res, nil
 		}
 		a.blocker = reply.GetBehind() // The holder may have changed.
+		wait.reportIfLong(ctx, a)
 	}
 }
 

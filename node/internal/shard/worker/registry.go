@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -23,6 +24,8 @@ type Registry struct {
 	mu     sync.Mutex // guards the fields below
 	calls  map[*worker]struct{}
 	ending map[*worker]struct{} // calls that start nothing new and wait for their last callbacks
+	// lastEnded is when a call of the program last ended, as time since boot.
+	lastEnded time.Duration
 }
 
 // NewRegistry returns a registry without workers.
@@ -43,6 +46,9 @@ func (reg *Registry) unregister(w *worker) {
 	defer reg.mu.Unlock()
 	delete(reg.calls, w)
 	reg.ending[w] = struct{}{}
+	if w.belongsToProgram() {
+		reg.lastEnded = reg.rt.Clock.Fast()
+	}
 }
 
 // forget records that the last callback of c has returned.
@@ -124,17 +130,18 @@ func (reg *Registry) RunsUnder(o *shard.Ownership) bool {
 	return slices.ContainsFunc(reg.allIncludingEnding(), func(w *worker) bool { return w.runsUnder(o) })
 }
 
-// Advertise gossips whether Own runs on this node and how many more shards it can take, if either
-// has changed.
+// Advertise gossips whether Own runs on this node, whether it has done so for a while, and how many
+// more shards it can take. It does nothing unless one of these has changed.
 func (reg *Registry) Advertise() {
 	if reg.rt.Ctx.Err() != nil {
 		return
 	}
 	runs, room := reg.Room()
-	if r := reg.peers.Gossip.Self(); r.Runs == runs && r.Room == room {
+	steady := reg.isSteadyWorker()
+	if r := reg.peers.Gossip.Self(); r.Runs == runs && r.Room == room && r.SteadyWorker == steady {
 		return
 	}
-	err := reg.peers.Gossip.Update(func(r *membership.Record) { r.Runs, r.Room = runs, room })
+	err := reg.peers.Gossip.Update(func(r *membership.Record) { r.Runs, r.Room, r.SteadyWorker = runs, room, steady })
 	if err != nil && !errors.Is(err, membership.ErrClosed) { // ErrClosed means that the node has left.
 		reg.rt.Log.Warn("cannot gossip whether Own runs", "err", err)
 	}

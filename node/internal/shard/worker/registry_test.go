@@ -18,7 +18,7 @@ func TestRegistry_Advertise(t *testing.T) {
 		start := func(limit int) {
 			ctx, cancel := context.WithCancel(t.Context())
 			stops = append(stops, cancel)
-			go reg.Run(ctx, nil, limit, func() []*shard.Local { return nil }, nil) // stops with ctx
+			go reg.Run(ctx, "", nil, limit, func() []*shard.Local { return nil }, nil) // stops with ctx
 		}
 		stop := func(i int) { stops[i]() }
 		for i, step := range []struct {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -24,12 +25,12 @@ type Callback func(context.Context, *shard.Ownership) error
 // Run runs fn for each user shard that this node owns, for up to limit shards at a time if limit is
 // positive. It returns the cause once ctx or the node has ended and all callbacks have returned.
 // shards returns the user shards, or nothing while the node belongs to no cluster. The runs count
-// for set, which may be nil.
-func (reg *Registry) Run(ctx context.Context, set *work.Set, limit int, shards func() []*shard.Local, fn Callback) error {
+// for set, which is nil for the library's own calls. The name is for reports, and may be empty.
+func (reg *Registry) Run(ctx context.Context, name string, set *work.Set, limit int, shards func() []*shard.Local, fn Callback) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	w := &worker{
-		rt: reg.rt, peers: reg.peers, ctx: ctx, fn: fn, max: limit, set: set,
+		rt: reg.rt, peers: reg.peers, ctx: ctx, fn: fn, max: limit, name: name, set: set, began: reg.rt.Clock.Fast(),
 		running:  map[*shard.Local]*shard.Ownership{},
 		waiting:  map[*shard.Local]bool{},
 		finished: map[*shard.Local]fsm.Token{},
@@ -58,8 +59,10 @@ type worker struct {
 	rt    *base.Runtime
 	ctx   context.Context
 	fn    Callback
+	name  string
 	set   *work.Set
-	max   int // most shards at a time; 0 means no limit
+	began time.Duration // since boot
+	max   int           // most shards at a time; 0 means no limit
 
 	mu       sync.Mutex // guards the fields below
 	closed   bool
@@ -206,7 +209,7 @@ func (w *worker) nextOwnership(local *shard.Local) *shard.Ownership {
 // runWithRetry runs fn under o, retrying after errors, until fn returns nil or o ends.
 func (w *worker) runWithRetry(o *shard.Ownership) {
 	id, held := o.Local().ID, o.Hold.Context(w.ctx)
-	runs := w.set.Track(w.rt.Failures.Track(base.Work{Kind: base.WorkOwn, Key: strconv.FormatUint(id, 10)}), id, id)
+	runs := w.set.Track(w.rt.Failures.Track(base.Work{Kind: base.WorkOwn, Name: w.name, Key: strconv.FormatUint(id, 10)}), id, id)
 	defer runs.CloseAfter(held)
 	for {
 		// A stopping node starts a callback only once it has found no other owner for the shard.
@@ -235,6 +238,9 @@ func (w *worker) runOnce(o *shard.Ownership) error {
 	defer o.Leave()
 	ctx, cancel := context.WithCancel(w.ctx)
 	defer cancel()
+	if w.belongsToProgram() {
+		ctx = base.InCallback(ctx, fmt.Sprintf("the callback of %s for shard %d", base.DescribeOwn(w.name), o.Local().ID))
+	}
 	ctx = o.Hold.Context(ctx)
 	err := w.fn(ctx, o)
 	if err == nil || ctx.Err() != nil {
@@ -242,9 +248,14 @@ func (w *worker) runOnce(o *shard.Ownership) error {
 	}
 	// A node that stops ends calls such as RunOnce and Lead before it hands its shards over.
 	endedByStop := errors.Is(err, base.ErrHandedOver) || errors.Is(err, base.ErrClosed)
-	if !endedByStop || !w.peers.Gossip.Self().Leaves {
-		w.rt.Log.Warn("callback of Own failed", "shard", o.Local().ID, "token", uint64(o.Token()), "err", err)
+	if endedByStop && w.peers.Gossip.Self().Leaves {
+		return err
 	}
+	log := w.rt.Log
+	if w.name != "" {
+		log = log.With("name", w.name)
+	}
+	log.Warn("callback of Own failed", "shard", o.Local().ID, "token", uint64(o.Token()), "err", err)
 	return err
 }
 

@@ -1,0 +1,59 @@
+package session
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/base"
+)
+
+// longWait is how long a callback may wait for a lock before Health warns.
+const longWait = 5 * time.Minute
+
+// A lockWait reports a callback that is stuck in the queue of a lock. Waiting is the purpose of an election,
+// a job or a semaphore, and of a standby process outside a callback, so those waits are not reported.
+type lockWait struct {
+	began  time.Time
+	report base.Work // the key of the warning, or zero
+}
+
+// reportIfLong is called after each long poll, so the warning follows a change of the holder.
+func (w *lockWait) reportIfLong(ctx context.Context, a *acquisition) {
+	isLock := a.req.Op.GetKind() == fsmpb.Lock_LOCK && a.req.Op.GetMode() != fsmpb.Lock_PERMIT
+	if !isLock || time.Since(w.began) < longWait {
+		return
+	}
+	callback := base.CallbackOf(ctx)
+	if callback == "" {
+		return
+	}
+	rt := a.session.rt
+	w.report = base.Work{Kind: base.WorkLock, Key: fmt.Sprint(a.session.manager.shard, a.session.ID(), a.seq)}
+	obstacle := a.describeObstacle()
+	if rt.Failures.SetWarning(w.report, callback+" has waited over five minutes for "+obstacle) {
+		rt.Log.Warn("a callback has waited over five minutes for a lock", "callback", callback, "lock", obstacle)
+	}
+}
+
+// end withdraws the warning.
+func (w *lockWait) end(a *acquisition) {
+	if w.report != (base.Work{}) {
+		a.session.rt.Failures.SetWarning(w.report, "")
+	}
+}
+
+// describeObstacle names the lock, its holder and the cure.
+func (a *acquisition) describeObstacle() string {
+	lock := fmt.Sprintf("lock %.128q", a.req.Name)
+	for _, name := range a.req.Op.GetNames() {
+		lock += fmt.Sprintf(" or %.128q", name)
+	}
+	lock += fmt.Sprintf(" in shard %d", a.session.manager.shard)
+	if a.blocker == nil {
+		return lock + ", which has no holder: a lock-delay or an earlier waiter is in the way; see 'oarlock locks list'"
+	}
+	return fmt.Sprintf("%s, which node %s holds with token %d: make the holder unlock it, or use 'oarlock locks release'",
+		lock, a.session.peers.Label(a.blocker.GetNode()), a.blocker.GetToken())
+}
