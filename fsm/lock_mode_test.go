@@ -255,3 +255,27 @@ func TestMachine_Lock_InvalidCombinations(t *testing.T) {
 		t.Errorf("held (-want +got):\n%s", diff)
 	}
 }
+
+// WouldQueue predicts the result of every kind of request, in every state of a name.
+func TestMachine_WouldQueue(t *testing.T) {
+	permit := func(permits uint32) func(Token, uint64, string) *fsmpb.Op {
+		return func(id Token, seq uint64, name string) *fsmpb.Op { return permitOp(id, seq, name, permits) }
+	}
+	requests := []func(Token, uint64, string) *fsmpb.Op{lockOp, tryOp, shareOp, permit(1), permit(2)}
+	s := owned(t)
+	id, seq := s.session("a"), uint64(0)
+	for i, first := range requests {
+		for j, second := range requests {
+			for k, third := range requests {
+				name := fmt.Sprint(i, j, k)
+				for _, op := range []*fsmpb.Op{first(id, seq+1, name), second(id, seq+2, name), third(id, seq+3, name)} {
+					got := s.m.WouldQueue(op.GetLock())
+					if status := s.do(op)[0].GetStatus(); got != (status == fsmpb.Result_QUEUED) {
+						t.Errorf("%v: got %v before the result %v", op, got, status)
+					}
+				}
+				seq += 3
+			}
+		}
+	}
+}

@@ -102,6 +102,17 @@ func (m *Machine) Holder(kind fsmpb.Lock_Kind, name []byte) (Claimant, bool) {
 	return l.holders[0].view(), true
 }
 
+// WouldQueue reports whether a request would now have to wait for the first of its names.
+func (m *Machine) WouldQueue(k *fsmpb.Lock) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	l := m.state.locks[lockKey{k.GetKind(), string(k.GetName())}]
+	if l == nil || k.GetTry() {
+		return false
+	}
+	return l.permits == k.GetPermits() && !l.isFree(k.GetMode())
+}
+
 // Blocker returns a holder of one of the names that a session's operation waits for. It returns
 // false if the operation is not waiting, or if none of the names has a holder.
 func (m *Machine) Blocker(id Token, seq uint64) (Claimant, bool) {

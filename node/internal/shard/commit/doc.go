@@ -13,5 +13,7 @@
 // callers have had time to write again. Each Queue has its own sequencer, and uses the shared sequencer
 // of the Pacer while the node is busy.
 //
+// Requests that would only wait for a busy lock get no entry of their own; see Queue.Linger.
+//
 // One goroutine, the commit loop, takes operations. Any goroutine may push them.
 package commit
