@@ -169,7 +169,8 @@ func TestUpdate_OthersDoNotWait(t *testing.T) {
 			began := time.Now()
 			harness.Concurrently(32, func(k int) {
 				var err error
-				switch key := fmt.Sprint("cold/", k); k % 4 {
+				key := fmt.Sprint("cold/", k)
+				switch k % 4 {
 				case 0:
 					_, err = s.Get(ctx, "hot")
 				case 1:
