@@ -17,6 +17,8 @@ func TestNext_Undecided(t *testing.T) {
 		{"ThreeToOne", 3, 3, []int{0, 1}, nil, []string{"n2"}},
 		{"ThreeWithAbandonedDrain", 3, 3, []int{0, 1}, []string{"n0"}, []string{"n0", "n1", "n2"}},
 		{"ThreeWithAbsentSpare", 3, 3, []int{0, 1}, []string{"spare"}, []string{"n0", "n1", "n2"}},
+		{"AllDrainWithAbsentSpare", 3, 3, []int{0, 1, 2}, []string{"spare"}, []string{"n0", "n1", "n2"}},
+		{"AllDrainWithAbandonedDrain", 3, 3, []int{0, 1, 2}, []string{"n0"}, []string{"n0", "n1", "n2"}},
 		{"StayingNodeCountsOnce", 3, 3, []int{0, 1}, []string{"n2"}, []string{"n2"}},
 		{"AbandonedDrainUsesFreeNode", 4, 3, []int{0}, []string{"n0"}, []string{"n1", "n2", "n3"}},
 		{"CallerGetsFreeNodeFirst", 4, 3, []int{0, 1}, []string{"n1"}, []string{"n1", "n2", "n3"}},
