@@ -83,8 +83,8 @@ func TestMixed_ReadmeLoop(t *testing.T) {
 // The README's program stays short.
 func TestReadme_Program(t *testing.T) {
 	program := blockWith(t, readPages(t)["README.md"], "package main")
-	if lines := strings.Count(program, "\n"); lines > 61 {
-		t.Errorf("got %d lines, want at most 61", lines)
+	if lines := strings.Count(program, "\n"); lines > 65 {
+		t.Errorf("got %d lines, want at most 65", lines)
 	}
 }
 

@@ -57,7 +57,7 @@ func (n *Node) watchDrain(ctx context.Context, awaitsReplacement bool) error {
 	logWait := sync.OnceFunc(func() {
 		deadline, _ := ctx.Deadline()
 		n.rt.Log.Warn("waiting for a replacement, because no other node stays and this ephemeral node has the last copies of shards",
-			"timeout", time.Until(deadline).Round(time.Second))
+			"timeout", time.Until(deadline).Truncate(time.Second))
 	})
 	for wait := replacementWait; syncx.Sleep(ctx, wait); wait = planner.Interval {
 		if cl := n.cluster.Load(); cl != nil && n.replaced(ctx, cl) && n.runDrainChecks() == nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-const customers = 64
+const customers = 100
 
 // fault stands for a fault in the program's own code. The README's quote calls it.
 var fault func(customer string) error
@@ -25,6 +25,7 @@ func runProgram(t *testing.T, f func(t *testing.T, n *node.Node, start func())) 
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, &nodetest.Options{Shards: 16})
 		c.AwaitSettled()
+		t.Cleanup(func() { time.Sleep(10 * time.Second) }) // A slow fault ignores the end of the test.
 		f(t, c.Node(0), func() {
 			if err := setUp(t.Context(), &testApp{c.Node(0), t.Context()}); err != nil {
 				t.Fatal(err)
@@ -43,7 +44,7 @@ func (a *testApp) Go(f func(context.Context) error) { go f(a.ctx) } // Stops wit
 
 // A bad customer and a held lock neither starve nor hurry the other customers of their shards.
 func TestBadCustomerAndHeldLock(t *testing.T) {
-	const bad, locked = "customer-7", "customer-11" // the first customers of the largest shards
+	const bad, locked = "customer-7", "customer-25" // in a large and in a small shard
 	fault = func(customer string) error {
 		if customer == bad {
 			return errors.New("bad data")
@@ -72,14 +73,19 @@ func TestBadCustomerAndHeldLock(t *testing.T) {
 // If every quote fails, the callback of every shard fails. A single callback that kept running would let a
 // broken release pass its probes.
 func TestBrokenRelease(t *testing.T) {
-	fault = func(string) error { return errors.New("wrong password") }
-	runProgram(t, func(t *testing.T, n *node.Node, start func()) {
-		start()
-		time.Sleep(time.Minute)
-		const want = "the callback of Own keeps failing for shard 1 and 15 more"
-		h, err := n.Health(t.Context())
-		if got := fmt.Sprint(h.Warnings); err != nil || !strings.Contains(got, want) {
-			t.Errorf("got the warnings %s, %v, want %q", got, err, want)
+	for _, delay := range []time.Duration{0, 3 * time.Second} { // With the delay, most whole rounds last over 10 s.
+		fault = func(string) error {
+			time.Sleep(delay)
+			return errors.New("wrong password")
 		}
-	})
+		runProgram(t, func(t *testing.T, n *node.Node, start func()) {
+			start()
+			time.Sleep(time.Minute)
+			const want = "the callback of Own keeps failing for shard 1 and 15 more"
+			h, err := n.Health(t.Context())
+			if got := fmt.Sprint(h.Warnings); err != nil || !strings.Contains(got, want) {
+				t.Errorf("failures after %v: got the warnings %s, %v, want %q", delay, got, err, want)
+			}
+		})
+	}
 }

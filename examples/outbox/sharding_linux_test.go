@@ -38,7 +38,6 @@ func TestGuide_Sharding(t *testing.T) {
 	db := newDatabase(t)
 	page, _, _ := strings.Cut(readGuide(t, "sharding.md"), "## Calling the owner")
 	program := buildGuide(t, shardingMain+blocks(page, "go"))
-	// Both faults are in the first rows of their shards.
 	_, err := db.pool.Exec(t.Context(), blocks(page, "sql")+`
 		ALTER TABLE customers ALTER used SET DEFAULT 7, ADD writes int DEFAULT 0, ADD CHECK (name <> 'customer-0' OR billed = 0);
 		CREATE FUNCTION count_write() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.writes := OLD.writes + 1; RETURN NEW; END';

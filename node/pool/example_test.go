@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"math/rand/v2"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
@@ -25,8 +26,9 @@ func ExamplePool_Own() {
 	defer p.Close()
 	err = p.Own(ctx, &pool.OwnOptions{Load: &pool.LoadOptions{}}, func(ctx context.Context, part *pool.Partition) error {
 		for {
-			synced, failed := 0, 0
-			for _, tenant := range tenants {
+			began, synced, failed := time.Now(), 0, 0
+			for _, i := range rand.Perm(len(tenants)) { // A few slow tenants must not end every round.
+				tenant := tenants[i]
 				if !part.Contains(tenant) {
 					continue
 				}
@@ -42,6 +44,9 @@ func ExamplePool_Own() {
 				default:
 					part.AddLoad(1)
 					synced++
+				}
+				if synced == 0 && time.Since(began) > 5*time.Second {
+					break // A broken release must fail soon.
 				}
 			}
 			if failed > 0 && synced == 0 {
