@@ -11,7 +11,7 @@ import (
 // A Doubt is a finding that speaks against copying a replica. The highest applies.
 type Doubt int
 
-// The doubts.
+// The doubts. Their numbers are part of the protocol.
 const (
 	NoDoubt      Doubt = iota
 	Undecided          // The replica differs from another, and no majority shows which is right.
@@ -42,7 +42,8 @@ type withholding struct {
 
 // withholdsState reports whether this leader should leave it to another voter to send the state. A doubtful
 // state would spread its damage, and two wrong copies outvote a good copy. Without a better source the
-// state is sent anyway, because the shard may need the receiver for its quorum.
+// state is sent anyway, because the shard may need the receiver for its quorum. A voter that is stopping or
+// being replaced counts as a source, because it may have the last good copy.
 func (rep *Replica) withholdsState() bool {
 	doubt := rep.local.Doubt()
 	if doubt == NoDoubt {
@@ -55,13 +56,13 @@ func (rep *Replica) withholdsState() bool {
 	}
 	isBetterSource := func(r *wire.Replica) bool {
 		m, _ := rep.peers.Gossip.Member(r.GetNode())
-		if r.GetId() == rep.ID || !rep.peers.Stays(m.ID) || fitness.HasDamage(m) && doubt != Outvoted {
+		if !rep.peers.Alive(m.ID) || fitness.HasDamage(m) && doubt != Outvoted {
 			return false
 		}
 		// A new leader may not have heard from the voter yet.
 		return min(now.Sub(w.first), now.Sub(rep.raft.InSyncAt(rep.local.ID, r.GetId(), w.term))) <= rep.lagLimit()
 	}
-	if !slices.ContainsFunc(rep.Voters(), isBetterSource) {
+	if !slices.ContainsFunc(rep.otherVoters(), isBetterSource) {
 		return false
 	}
 	if w.first.Equal(now) {

@@ -23,13 +23,14 @@ const (
 
 // BackupRequest opens, reads or closes a cursor over one state of the callee's replica.
 type BackupRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Shard         uint32                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
-	Cursor        uint64                 `protobuf:"fixed64,3,opt,name=cursor,proto3" json:"cursor,omitempty"` // 0 opens a cursor
-	Stale         bool                   `protobuf:"varint,4,opt,name=stale,proto3" json:"stale,omitempty"`    // open it without asking a quorum
-	Close         bool                   `protobuf:"varint,5,opt,name=close,proto3" json:"close,omitempty"`
-	NoDoubt       bool                   `protobuf:"varint,6,opt,name=no_doubt,json=noDoubt,proto3" json:"no_doubt,omitempty"` // open no cursor if the replica is in doubt; releases up to 0.8.0 ignore this
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Shard  uint32                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
+	Cursor uint64                 `protobuf:"fixed64,3,opt,name=cursor,proto3" json:"cursor,omitempty"` // 0 opens a cursor
+	Stale  bool                   `protobuf:"varint,4,opt,name=stale,proto3" json:"stale,omitempty"`    // open it without asking a quorum
+	Close  bool                   `protobuf:"varint,5,opt,name=close,proto3" json:"close,omitempty"`
+	// If not 0, open no cursor if the replica's doubt_level is at least this. Releases up to 0.8.0 ignore it.
+	RefusedDoubt  uint32 `protobuf:"varint,6,opt,name=refused_doubt,json=refusedDoubt,proto3" json:"refused_doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -99,20 +100,21 @@ func (x *BackupRequest) GetClose() bool {
 	return false
 }
 
-func (x *BackupRequest) GetNoDoubt() bool {
+func (x *BackupRequest) GetRefusedDoubt() uint32 {
 	if x != nil {
-		return x.NoDoubt
+		return x.RefusedDoubt
 	}
-	return false
+	return 0
 }
 
 type BackupReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Cursor        uint64                 `protobuf:"fixed64,1,opt,name=cursor,proto3" json:"cursor,omitempty"` // of an open
-	Copy          []byte                 `protobuf:"bytes,2,opt,name=copy,proto3" json:"copy,omitempty"`       // of an open: the payload of the backup's copy frame
-	Items         []byte                 `protobuf:"bytes,3,opt,name=items,proto3" json:"items,omitempty"`     // of a read: the payload of an items frame
-	Last          bool                   `protobuf:"varint,4,opt,name=last,proto3" json:"last,omitempty"`      // the cursor is exhausted and closed
-	Doubt         string                 `protobuf:"bytes,5,opt,name=doubt,proto3" json:"doubt,omitempty"`     // of an open: why the replica may be damaged, as a clause about the node
+	Cursor        uint64                 `protobuf:"fixed64,1,opt,name=cursor,proto3" json:"cursor,omitempty"`                          // of an open
+	Copy          []byte                 `protobuf:"bytes,2,opt,name=copy,proto3" json:"copy,omitempty"`                                // of an open: the payload of the backup's copy frame
+	Items         []byte                 `protobuf:"bytes,3,opt,name=items,proto3" json:"items,omitempty"`                              // of a read: the payload of an items frame
+	Last          bool                   `protobuf:"varint,4,opt,name=last,proto3" json:"last,omitempty"`                               // the cursor is exhausted and closed
+	Doubt         string                 `protobuf:"bytes,5,opt,name=doubt,proto3" json:"doubt,omitempty"`                              // of an open: why the replica may be damaged, as a clause about the node
+	DoubtLevel    uint32                 `protobuf:"varint,6,opt,name=doubt_level,json=doubtLevel,proto3" json:"doubt_level,omitempty"` // of a refused open: the replica's shard.Doubt; higher is worse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -182,24 +184,33 @@ func (x *BackupReply) GetDoubt() string {
 	return ""
 }
 
+func (x *BackupReply) GetDoubtLevel() uint32 {
+	if x != nil {
+		return x.DoubtLevel
+	}
+	return 0
+}
+
 var File_node_internal_wire_backup_proto protoreflect.FileDescriptor
 
 const file_node_internal_wire_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x1fnode/internal/wire/backup.proto\x12\x0foarlock.wire.v1\x1a\x1dnode/internal/wire/wire.proto\"\xb5\x01\n" +
+	"\x1fnode/internal/wire/backup.proto\x12\x0foarlock.wire.v1\x1a\x1dnode/internal/wire/wire.proto\"\xbf\x01\n" +
 	"\rBackupRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\rR\x05shard\x12\x16\n" +
 	"\x06cursor\x18\x03 \x01(\x06R\x06cursor\x12\x14\n" +
 	"\x05stale\x18\x04 \x01(\bR\x05stale\x12\x14\n" +
-	"\x05close\x18\x05 \x01(\bR\x05close\x12\x19\n" +
-	"\bno_doubt\x18\x06 \x01(\bR\anoDoubt\"y\n" +
+	"\x05close\x18\x05 \x01(\bR\x05close\x12#\n" +
+	"\rrefused_doubt\x18\x06 \x01(\rR\frefusedDoubt\"\x9a\x01\n" +
 	"\vBackupReply\x12\x16\n" +
 	"\x06cursor\x18\x01 \x01(\x06R\x06cursor\x12\x12\n" +
 	"\x04copy\x18\x02 \x01(\fR\x04copy\x12\x14\n" +
 	"\x05items\x18\x03 \x01(\fR\x05items\x12\x12\n" +
 	"\x04last\x18\x04 \x01(\bR\x04last\x12\x14\n" +
-	"\x05doubt\x18\x05 \x01(\tR\x05doubtB/Z-github.com/oarlock/oarlock/node/internal/wireb\x06proto3"
+	"\x05doubt\x18\x05 \x01(\tR\x05doubt\x12\x1f\n" +
+	"\vdoubt_level\x18\x06 \x01(\rR\n" +
+	"doubtLevelB/Z-github.com/oarlock/oarlock/node/internal/wireb\x06proto3"
 
 var (
 	file_node_internal_wire_backup_proto_rawDescOnce sync.Once

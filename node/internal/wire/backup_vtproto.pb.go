@@ -49,13 +49,8 @@ func (m *BackupRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
-	if m.NoDoubt {
-		i--
-		if m.NoDoubt {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+	if m.RefusedDoubt != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RefusedDoubt))
 		i--
 		dAtA[i] = 0x30
 	}
@@ -133,6 +128,11 @@ func (m *BackupReply) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.DoubtLevel != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.DoubtLevel))
+		i--
+		dAtA[i] = 0x30
+	}
 	if len(m.Doubt) > 0 {
 		i -= len(m.Doubt)
 		copy(dAtA[i:], m.Doubt)
@@ -195,8 +195,8 @@ func (m *BackupRequest) SizeVT() (n int) {
 	if m.Close {
 		n += 2
 	}
-	if m.NoDoubt {
-		n += 2
+	if m.RefusedDoubt != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.RefusedDoubt))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -225,6 +225,9 @@ func (m *BackupReply) SizeVT() (n int) {
 	l = len(m.Doubt)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.DoubtLevel != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.DoubtLevel))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -366,9 +369,9 @@ func (m *BackupRequest) UnmarshalVT(dAtA []byte) error {
 			m.Close = bool(v != 0)
 		case 6:
 			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field NoDoubt", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field RefusedDoubt", wireType)
 			}
-			var v int
+			m.RefusedDoubt = 0
 			for shift := uint(0); ; shift += 7 {
 				if shift >= 64 {
 					return protohelpers.ErrIntOverflow
@@ -378,12 +381,11 @@ func (m *BackupRequest) UnmarshalVT(dAtA []byte) error {
 				}
 				b := dAtA[iNdEx]
 				iNdEx++
-				v |= int(b&0x7F) << shift
+				m.RefusedDoubt |= uint32(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
 			}
-			m.NoDoubt = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -565,6 +567,25 @@ func (m *BackupReply) UnmarshalVT(dAtA []byte) error {
 			}
 			m.Doubt = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 6:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DoubtLevel", wireType)
+			}
+			m.DoubtLevel = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.DoubtLevel |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

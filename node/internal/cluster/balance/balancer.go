@@ -200,12 +200,18 @@ func (b *Balancer) canTakeOver(ctx context.Context, o *shard.Ownership, to uint6
 	if !follows {
 		return false, false
 	}
+	target := b.candidateOf(local, local.NodeOf(to))
+	if m, _ := b.peers.Gossip.Member(target.node); m.Leaves && o.Replica().Yields() {
+		return true, false // A stopping node always answers as busy, but it must send the state.
+	}
+	if reply.GetBusy() && target.damaged { // A replica that yields answers as busy, and would return the shard.
+		return false, true
+	}
 	// If this replica is leaving the layout, defer to the callback only once, because there may be
 	// no other target.
 	runs, _ := b.workers.Room()
-	target := b.candidateOf(local, local.NodeOf(to))
-	targetBusy := reply.GetBusy() && (runs || target.damaged) // A replica that yields also answers as busy.
-	if targetBusy && (local.Wanted(o.Replica().ID) || b.backoffs[b.keyOf(local, local.NodeOf(to))].delay == 0) {
+	mayDefer := local.Wanted(o.Replica().ID) || b.backoffs[b.keyOf(local, target.node)].delay == 0
+	if reply.GetBusy() && runs && mayDefer {
 		return false, true
 	}
 	if !reply.GetUnsteady() {
@@ -274,7 +280,17 @@ func (b *Balancer) targetReplica(local *shard.Local) uint64 {
 		return 0
 	}
 	if best := b.nextOwner(local, b.candidates(local, now)); best != b.rt.ID.Node && !b.isDetour(local, best, now) {
-		return local.ReplicaOn(best)
+		return voterOn(local, best)
+	}
+	return 0
+}
+
+// voterOn returns the node's voter, even if the layout no longer has that replica, or 0.
+func voterOn(local *shard.Local, node string) uint64 {
+	for _, r := range local.Replica().AllVoters() {
+		if r.GetNode() == node {
+			return r.GetId()
+		}
 	}
 	return 0
 }
@@ -289,7 +305,11 @@ func (b *Balancer) mayMove(local *shard.Local) bool {
 // preference.
 func (b *Balancer) candidates(local *shard.Local, now time.Duration) []candidate {
 	var candidates []candidate
-	for _, r := range local.Replica().Voters() {
+	voters := local.Replica().Voters()
+	if local.Replica().Yields() { // The only healthy copies may be those that are being replaced.
+		voters = local.Replica().AllVoters()
+	}
+	for _, r := range voters {
 		id := r.GetNode()
 		since, alive := b.aliveSince[id]
 		if m, _ := b.peers.Gossip.Member(id); m.Leaves && !b.needsStoppingOwner(local) {
@@ -311,9 +331,10 @@ func (b *Balancer) candidates(local *shard.Local, now time.Duration) []candidate
 	return b.pinned(local, candidates)
 }
 
-// needsStoppingOwner reports whether only a stopping node can finish removing the local replica.
+// needsStoppingOwner reports whether only a stopping node can finish removing the local replica, or
+// whether such a node may have to send the state that the local replica withholds.
 func (b *Balancer) needsStoppingOwner(local *shard.Local) bool {
-	return !slices.ContainsFunc(local.Replicas(), func(r *wire.Replica) bool {
+	return local.Replica().Yields() || !slices.ContainsFunc(local.Replicas(), func(r *wire.Replica) bool {
 		return r.GetNode() == b.rt.ID.Node || b.peers.Stays(r.GetNode())
 	})
 }

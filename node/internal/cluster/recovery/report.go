@@ -7,6 +7,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/shard"
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
 	"github.com/oarlock/oarlock/node/internal/storage/backup"
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
@@ -26,6 +27,7 @@ func (p Position) compare(q Position) int {
 type Copy struct {
 	Position
 	Node   string
+	Doubt  shard.Doubt  `json:",omitzero"` // set only in reports
 	stored raft.Replica // where this node's database has the copy
 }
 
@@ -81,6 +83,9 @@ func (s *Service) report(ctx context.Context, q reportRequest) (report, error) {
 	for id := range r.Layouts {
 		local := s.local(id)
 		x := shardReport{Copy: copies[id], Intent: s.Dir.State().Recovery.Intents[id], Owns: local.Owned() != nil}
+		if x.Copy.Node != "" {
+			x.Copy.Doubt = local.Doubt()
+		}
 		if rep := local.Replica(); rep != nil && s.Reconciler.MayRun(local, rep.ID) {
 			x.Running, x.Voters = rep.ID, rep.Voting()
 		} else if first := local.LocalReplica(); owner.IsFirstReplica(first) && s.Reconciler.MayRun(local, first) {
@@ -132,7 +137,7 @@ func (s *Service) copies() (map[int]Copy, error) {
 	}
 	best := map[int]Copy{}
 	for id, x := range s.Dir.State().Recovery.Spares {
-		best[id] = Copy{Position{x.Term, x.Index}, s.self(), spareReplica(id, x.Slot)}
+		best[id] = Copy{Position: Position{x.Term, x.Index}, Node: s.self(), stored: spareReplica(id, x.Slot)}
 	}
 	replicas, err := s.Raft.Found()
 	if err != nil {
@@ -148,7 +153,7 @@ func (s *Service) copies() (map[int]Copy, error) {
 			return nil, err
 		}
 		if at := (Position{last.Term, last.Index}); at.Index > 0 && at.compare(best[id].Position) >= 0 {
-			best[id] = Copy{at, s.self(), r}
+			best[id] = Copy{Position: at, Node: s.self(), stored: r}
 		}
 	}
 	return best, nil

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
+	"github.com/oarlock/oarlock/node/internal/shard"
 	"github.com/oarlock/oarlock/node/internal/storage/disk"
 )
 
@@ -77,7 +79,7 @@ func (s *Service) measureAll(ctx context.Context, v survey, steps []Step) (budge
 }
 
 // candidates returns the possible sources of a step, the cheapest first. All of them would start the
-// group from the same data, so a lack of space never loses a write.
+// group from the same data, so a lack of space never loses a write. Nodes with more doubtful copies come last.
 func (b budget) candidates(v survey, step Step) []candidate {
 	if step.Origin == FromBackup { // Only the coordinator has the file.
 		return []candidate{{step.Source.Node, step.Section.StateBytes()}}
@@ -92,7 +94,15 @@ func (b budget) candidates(v survey, step Step) []candidate {
 			receivers = append(receivers, candidate{node, size.SpareBytes + size.StateBytes})
 		}
 	}
-	return append(holders, receivers...)
+	doubt := func(c candidate) shard.Doubt {
+		if step.needsTransferTo(c.node) {
+			return step.Source.Doubt
+		}
+		return v.reports[c.node].Shards[step.Shard].Copy.Doubt
+	}
+	all := slices.Concat(holders, receivers)
+	slices.SortStableFunc(all, func(x, y candidate) int { return cmp.Compare(doubt(x), doubt(y)) })
+	return all
 }
 
 func (b budget) needs(c candidate) uint64 { return disk.RoomFor(b.planned[c.node] + c.bytes) }

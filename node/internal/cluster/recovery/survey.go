@@ -92,14 +92,15 @@ func (v survey) survivors() []string {
 	return append(first, last...)
 }
 
-// copies returns the copies of a shard, the most advanced first. Equal surveys give the same order.
+// copies returns the copies of a shard, the most advanced first, and among those the least doubtful.
+// Equal surveys give the same order.
 func (v survey) copies(id int) (all []Copy) {
 	for _, node := range v.survivors() {
 		if c := v.reports[node].Shards[id].Copy; c.Node != "" {
 			all = append(all, c)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b Copy) int { return b.compare(a.Position) })
+	slices.SortStableFunc(all, func(a, b Copy) int { return cmp.Or(b.compare(a.Position), cmp.Compare(a.Doubt, b.Doubt)) })
 	return all
 }
 

@@ -52,15 +52,27 @@ func judge(samples []sample, replicas int) (v verdict) {
 	return v
 }
 
-// given revises a verdict with differences. A replica that was outvoted earlier may have been copied since,
-// so a majority that includes it does not show which copy is right.
-func (v verdict) given(earlier record) verdict {
-	if !slices.ContainsFunc(v.good, earlier.outvoted) {
-		return v
+// rejudge is judge for samples that differ. It takes account of the replicas that were outvoted earlier.
+// Such a replica may have been copied since, so a majority that includes it does not show which copy is
+// right. It stays outvoted, and a replica that differs only from it is not in doubt.
+func rejudge(samples []sample, replicas int, earlier record) verdict {
+	all := judge(samples, replicas)
+	revised := verdict{compared: all.compared}
+	if slices.ContainsFunc(all.good, earlier.outvoted) {
+		for _, id := range all.compared {
+			revised.different = append(revised.different, difference{id, !earlier.outvoted(id)})
+		}
+		return revised
 	}
-	revised := verdict{compared: v.compared}
-	for _, id := range v.compared {
-		revised.different = append(revised.different, difference{id, !earlier.outvoted(id)})
+	trusted := slices.DeleteFunc(slices.Clone(samples), func(s sample) bool { return earlier.outvoted(s.replicaID) })
+	amongTrusted := judge(trusted, replicas)
+	revised.good = all.good
+	for _, d := range all.different {
+		if earlier.outvoted(d.replicaID) {
+			revised.different = append(revised.different, difference{replicaID: d.replicaID})
+		} else if amongTrusted.differs(d.replicaID) {
+			revised.different = append(revised.different, d)
+		}
 	}
 	return revised
 }
@@ -118,7 +130,7 @@ func (c *check) compareOnce(ctx context.Context, shard int) verdict {
 		return v
 	}
 	earlier, _ := readRecord(ctx, c.Records) // Without the record, the majority decides.
-	return v.given(earlier)
+	return rejudge(samples, len(replicas), earlier)
 }
 
 // sample makes the replicas hash their states at one new entry.

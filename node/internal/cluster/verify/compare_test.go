@@ -57,15 +57,53 @@ func TestRecord_Due(t *testing.T) {
 }
 
 // A majority that includes a replica that was outvoted before neither clears that replica nor outvotes another.
-func TestVerdict_Given(t *testing.T) {
+func TestRejudge_Majority(t *testing.T) {
 	wrong, copied, good := replicaID{Replica: 1}, replicaID{Replica: 2}, replicaID{Replica: 3}
-	v := judge([]sample{{wrong, 1, 'a'}, {copied, 1, 'a'}, {good, 1, 'b'}}, 3)
-	got := v.given(record{Different: []difference{{wrong, false}}})
+	samples := []sample{{wrong, 1, 'a'}, {copied, 1, 'a'}, {good, 1, 'b'}}
+	got := rejudge(samples, 3, record{Different: []difference{{wrong, false}}})
 	if want := []difference{{wrong, false}, {copied, true}, {good, true}}; len(got.good) > 0 || !slices.Equal(got.different, want) {
 		t.Errorf("after a lost vote: got %+v, want the differences %+v", got, want)
 	}
-	got = v.given(record{Different: []difference{{wrong, true}, {good, true}}})
+	got = rejudge(samples, 3, record{Different: []difference{{wrong, true}, {good, true}}})
 	if want := []difference{{good, false}}; len(got.good) != 2 || !slices.Equal(got.different, want) {
 		t.Errorf("after a tie: got %+v, want the differences %+v", got, want)
+	}
+}
+
+// Without a majority, an outvoted replica stays outvoted, and only the other replicas put each other in doubt.
+func TestRejudge_NoMajority(t *testing.T) {
+	a, b, c := replicaID{Replica: 1}, replicaID{Replica: 2}, replicaID{Replica: 3}
+	earlier := record{Different: []difference{{a, false}}}
+	for name, tt := range map[string]struct {
+		samples []sample
+		want    []difference
+	}{
+		"OneOther":     {[]sample{{a, 1, 'a'}, {b, 1, 'b'}}, []difference{{a, false}}},
+		"OthersAgree":  {[]sample{{a, 1, 'a'}, {b, 1, 'b'}, {c, 1, 'b'}}, []difference{{a, false}}},
+		"OthersDiffer": {[]sample{{a, 1, 'a'}, {b, 1, 'b'}, {c, 1, 'c'}}, []difference{{a, false}, {b, true}, {c, true}}},
+	} {
+		if got := rejudge(tt.samples, 5, earlier); len(got.good) > 0 || !slices.Equal(got.different, tt.want) {
+			t.Errorf("%s: got %+v, want the differences %+v", name, got, tt.want)
+		}
+	}
+}
+
+// A lost vote counts until the replica is good, even if the check could not read the record.
+func TestRecord_DifferencesAfter(t *testing.T) {
+	a := replicaID{Replica: 1}
+	outvoted, undecided := []difference{{a, false}}, []difference{{a, true}}
+	for name, tt := range map[string]struct {
+		earlier []difference
+		verdict verdict
+		want    []difference
+	}{
+		"Tie":      {outvoted, verdict{different: undecided}, outvoted},
+		"Skipped":  {outvoted, verdict{}, outvoted},
+		"Good":     {outvoted, verdict{good: []replicaID{a}}, nil},
+		"LostVote": {undecided, verdict{different: outvoted}, outvoted},
+	} {
+		if got := (record{Different: tt.earlier}).differencesAfter(tt.verdict); !slices.Equal(got, tt.want) {
+			t.Errorf("%s: got %+v, want %+v", name, got, tt.want)
+		}
 	}
 }

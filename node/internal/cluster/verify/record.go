@@ -96,17 +96,28 @@ func (s *Service) reload(ctx context.Context) error {
 }
 
 // store records the result of a check. An earlier difference stays until its replica is gone, or has been
-// compared again. A check that had to skip every shard does not count.
+// found good. A check that had to skip every shard does not count.
 func (s *Service) store(ctx context.Context, r Report, v verdict) error {
 	if r.ShardsCompared == 0 && len(r.Skipped) > 0 {
 		return nil
 	}
 	return s.Records.Update(ctx, recordKey, func(old []byte) ([]byte, error) {
-		earlier := slices.DeleteFunc(decodeRecord(old).Different, func(d difference) bool {
-			return !s.exists(d.replicaID) || v.differs(d.replicaID) || slices.Contains(v.good, d.replicaID)
-		})
-		return json.Marshal(record{Ended: r.Ended.UTC(), Different: append(earlier, v.different...)})
+		earlier := decodeRecord(old)
+		earlier.Different = slices.DeleteFunc(earlier.Different, func(d difference) bool { return !s.exists(d.replicaID) })
+		return json.Marshal(record{Ended: r.Ended.UTC(), Different: earlier.differencesAfter(v)})
 	})
+}
+
+// differencesAfter merges a verdict into the record's differences. A tie does not undo a lost vote.
+func (r record) differencesAfter(v verdict) []difference {
+	merged := slices.DeleteFunc(slices.Clone(r.Different), func(d difference) bool {
+		return v.differs(d.replicaID) || slices.Contains(v.good, d.replicaID)
+	})
+	for _, d := range v.different {
+		d.NoMajority = d.NoMajority && !r.outvoted(d.replicaID)
+		merged = append(merged, d)
+	}
+	return merged
 }
 
 func (s *Service) hasShard(shard int) bool { return shard >= 0 && shard < len(s.Routers) }

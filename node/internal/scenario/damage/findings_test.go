@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -76,7 +77,7 @@ func TestBackup_AvoidsDamage(t *testing.T) {
 	}
 }
 
-// A backup that has only doubtful replicas to read says so.
+// A backup that has only doubtful replicas reads the least doubtful replica, and says so.
 func TestBackup_WarnsOfDamage(t *testing.T) {
 	wantWarning := func(t *testing.T, info node.BackupInfo, text string) {
 		t.Helper()
@@ -103,6 +104,29 @@ func TestBackup_WarnsOfDamage(t *testing.T) {
 			}
 			verify(t, s.Node(0))
 			wantWarning(t, s.backUp(1, false), "node node-1, although its files are damaged")
+		})
+	})
+	t.Run("UndecidedBeforeDamagedFiles", func(t *testing.T) {
+		runSite(t, nil, func(t *testing.T, s *site) {
+			s.forge()
+			s.must(os.Remove(s.files(0, "state/marker.format-version*")[0]))
+			verify(t, s.Node(0))
+			for _, stale := range []bool{false, true} {
+				wantWarning(t, s.backUp(0, stale), "although its copy differs from another copy")
+			}
+		})
+	})
+	t.Run("DamagedFilesBeforeOutvoted", func(t *testing.T) {
+		runSite(t, nil, func(t *testing.T, s *site) {
+			s.forge()
+			s.wantBlamed()
+			for i := range 2 {
+				s.must(os.Remove(s.files(i, "state/marker.format-version*")[0]))
+			}
+			verify(t, s.Node(0))
+			for _, stale := range []bool{false, true} {
+				wantWarning(t, s.backUp(2, stale), "although its files are damaged")
+			}
 		})
 	})
 }
@@ -156,6 +180,50 @@ func TestFinding_DoesNotSpread(t *testing.T) {
 					time.Sleep(time.Minute)
 					s.AwaitOwnedBy(1, 2)
 				}
+			})
+		})
+	}
+}
+
+// A check that reaches only the outvoted replica and a healthy replica still blames only the former.
+func TestFinding_SurvivesTie(t *testing.T) {
+	runSite(t, nil, func(t *testing.T, s *site) {
+		s.forge()
+		s.wantBlamed()
+		s.Kill(0)
+		time.Sleep(10 * time.Second)
+		s.wantBlamed()
+		time.Sleep(5 * time.Second)
+		if got := s.Node(1).Unfit(); got == node.UnfitDamage {
+			t.Errorf("got %q for the healthy node, want no finding", got)
+		}
+		wantProblem := "shard 1 differs from the majority"
+		if got := fmt.Sprint(health(t, s.Node(2)).Problems); !strings.Contains(got, wantProblem) {
+			t.Errorf("got %s, want a problem with %q", got, wantProblem)
+		}
+	})
+}
+
+// Both healthy replicas are replaced gracefully, and pass their state on before they stop.
+func TestFinding_HealthyNodesStop(t *testing.T) {
+	for _, onlyWorker := range []bool{false, true} {
+		t.Run(fmt.Sprintf("OnlyWorker=%v", onlyWorker), func(t *testing.T) {
+			runSite(t, func(c *node.Config) { c.Ephemeral = true }, func(t *testing.T, s *site) {
+				damages()["Difference"](s)
+				s.wantBlamed()
+				if onlyWorker {
+					defer harness.NewOwnCounter().Own(t, s.Cluster, 2, 0)()
+				}
+				time.Sleep(5 * time.Second)
+				s.Add(nil)
+				s.Add(nil)
+				var stops sync.WaitGroup
+				for i := range 2 {
+					stops.Go(func() { s.Shutdown(i) })
+				}
+				stops.Wait()
+				s.Await("three voters", harness.Throttle(func() bool { return health(t, s.Node(2)).FailureTolerance == 1 }))
+				s.wantBlamed()
 			})
 		})
 	}

@@ -84,8 +84,8 @@ func (s *Server) Handle(ctx context.Context, local *shard.Local, q *wire.BackupR
 
 func (s *Server) open(ctx context.Context, local *shard.Local, q *wire.BackupRequest, remote bool) (*wire.BackupReply, error) {
 	doubt := local.Doubt()
-	if doubt != shard.NoDoubt && q.GetNoDoubt() { // Even describing the replica could fail the node.
-		return &wire.BackupReply{Doubt: doubt.String()}, nil
+	if refused := shard.Doubt(q.GetRefusedDoubt()); refused != shard.NoDoubt && doubt >= refused { // Even describing the replica could fail the node.
+		return &wire.BackupReply{Doubt: doubt.String(), DoubtLevel: uint32(doubt)}, nil
 	}
 	began := s.rt.Env.Date().UTC()
 	snapshot, replica, err := local.Pin(ctx, q.GetStale())

@@ -19,8 +19,23 @@ import (
 // maxAttempts is how often a backup starts on one shard, if its source fails each time.
 const maxAttempts = 3
 
-// errDoubtful means that a replica was not opened because the checks for damage have a finding about it.
-var errDoubtful = errors.New("the replica is in doubt")
+// A doubtError means that a replica was not opened because the checks for damage have a finding about it.
+type doubtError struct {
+	node, reason string
+	level        shard.Doubt
+}
+
+func (e *doubtError) Error() string {
+	return fmt.Sprintf("node %s: the replica is in doubt: %s", e.node, e.reason)
+}
+
+// lesserDoubt returns err if it is a lesser doubt than least, which may be nil. Otherwise it returns least.
+func lesserDoubt(least *doubtError, err error) *doubtError {
+	if doubt, ok := errors.AsType[*doubtError](err); ok && (least == nil || doubt.level < least.level) {
+		return doubt
+	}
+	return least
+}
 
 // A Taker takes one backup of a running cluster.
 type Taker struct {
@@ -71,10 +86,11 @@ func (t *Taker) copyShard(ctx context.Context, out *writer, local *shard.Local) 
 	}
 	doubt := "" // explains a failure, because reading a damaged replica may have stopped its node
 	for attempt := 1; ; attempt++ {
-		r, err := open(ctx, local, false)
-		if errors.Is(err, errDoubtful) {
-			doubt = fmt.Sprintf(" (%v)", err)
-			r, err = open(ctx, local, true)
+		accepted := shard.NoDoubt
+		r, err := open(ctx, local, accepted)
+		for least := lesserDoubt(nil, err); least != nil && least.level > accepted; least = lesserDoubt(nil, err) {
+			accepted, doubt = least.level, fmt.Sprintf(" (%v)", least)
+			r, err = open(ctx, local, accepted)
 		}
 		if err != nil {
 			return fmt.Errorf("%w%s", err, doubt)
@@ -96,21 +112,21 @@ func (t *Taker) copyShard(ctx context.Context, out *writer, local *shard.Local) 
 }
 
 // openCurrent opens a replica that has all acknowledged writes. It tries for RequestTimeout, unless
-// all running replicas are in doubt. The error matches errDoubtful if any replica was passed over for that.
-func (t *Taker) openCurrent(ctx context.Context, local *shard.Local, acceptDoubt bool) (*replicaReader, error) {
+// all running replicas have more than the accepted doubt. If it has passed any over, it returns the least doubt.
+func (t *Taker) openCurrent(ctx context.Context, local *shard.Local, accepted shard.Doubt) (*replicaReader, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.Runtime.Timing().Request)
 	defer cancel()
-	var doubt error
+	var doubt *doubtError
 	for pause := base.FirstPause; ; pause = syncx.Backoff(pause, base.FirstPause, base.MaxPause) {
 		var errs []error
 		mayAnswer := false
 		for _, node := range t.sources(local) {
-			switch r, err := t.open(ctx, local, node, acceptDoubt); {
-			case err == nil:
+			r, err := t.open(ctx, local, node, accepted)
+			if err == nil {
 				return r, nil
-			case errors.Is(err, errDoubtful):
-				doubt = err
-			default:
+			}
+			doubt = lesserDoubt(doubt, err)
+			if _, refused := errors.AsType[*doubtError](err); !refused {
 				errs = append(errs, err)
 				mayAnswer = mayAnswer || t.isUp(node)
 			}
@@ -128,17 +144,20 @@ func (t *Taker) openCurrent(ctx context.Context, local *shard.Local, acceptDoubt
 	}
 }
 
-// openNewest opens the most advanced replica that answers.
-func (t *Taker) openNewest(ctx context.Context, local *shard.Local, acceptDoubt bool) (newest *replicaReader, err error) {
+// openNewest opens the most advanced replica that answers. If it opens none and has passed any over, it
+// returns the least doubt.
+func (t *Taker) openNewest(ctx context.Context, local *shard.Local, accepted shard.Doubt) (newest *replicaReader, err error) {
+	var doubt *doubtError
 	for _, node := range t.sources(local) {
 		// Waiting for a dead node again for every shard could take a long time.
 		if t.silent[node] && (newest != nil || !t.Peers.Alive(node)) {
 			err = errors.Join(err, fmt.Errorf("node %s does not answer", node))
 			continue
 		}
-		switch r, failed := t.open(ctx, local, node, acceptDoubt); {
+		switch r, failed := t.open(ctx, local, node, accepted); {
 		case failed != nil:
 			err = errors.Join(err, failed)
+			doubt = lesserDoubt(doubt, failed)
 		case newest == nil:
 			newest = r
 		case r.newerThan(&newest.Copy):
@@ -150,6 +169,9 @@ func (t *Taker) openNewest(ctx context.Context, local *shard.Local, acceptDoubt 
 	}
 	if newest != nil {
 		return newest, nil
+	}
+	if doubt != nil {
+		return nil, doubt
 	}
 	return nil, errors.Join(context.Cause(ctx), err)
 }
@@ -187,15 +209,15 @@ func (t *Taker) isUp(node string) bool {
 	return known && peer.Up(m)
 }
 
-func (t *Taker) open(ctx context.Context, local *shard.Local, node string, acceptDoubt bool) (*replicaReader, error) {
+func (t *Taker) open(ctx context.Context, local *shard.Local, node string, accepted shard.Doubt) (*replicaReader, error) {
 	r := &replicaReader{t: t, local: local, node: node}
 	limit := t.Runtime.Timing().Election + t.Runtime.AttemptTimeout()
-	reply, err := r.call(ctx, limit, &wire.BackupRequest{Stale: t.Header.Source == Stale, NoDoubt: !acceptDoubt})
+	reply, err := r.call(ctx, limit, &wire.BackupRequest{Stale: t.Header.Source == Stale, RefusedDoubt: uint32(accepted + 1)})
 	r.cursor, r.doubt = reply.GetCursor(), reply.GetDoubt()
 	switch {
 	case err != nil:
 	case r.cursor == 0:
-		err = fmt.Errorf("%w: %s", errDoubtful, r.doubt)
+		return nil, &doubtError{node: node, reason: r.doubt, level: shard.Doubt(reply.GetDoubtLevel())}
 	default:
 		err = json.Unmarshal(reply.GetCopy(), &r.Copy)
 	}
