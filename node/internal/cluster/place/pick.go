@@ -39,8 +39,8 @@ func (p *plan) pick(s int, nodes []int) int {
 
 // full reports whether node n has four times its share of all replicas. That happens in a zone with
 // few nodes. The zone is then treated as too small for all shards, so that the first node of a new
-// zone does not get a replica of each. The cap yields to a shard's first two workers, and to a zone
-// that keeps another zone from holding a majority.
+// zone does not get a replica of each. The cap yields to a shard's first two workers if no other worker
+// is below it, and to a zone that keeps another zone from holding a majority.
 func (p *plan) full(n int) bool {
 	return (p.nodes[n].load+1)*p.weight > 4*p.total*p.nodes[n].Weight+p.weight
 }

@@ -11,7 +11,7 @@ type Node struct {
 	New    bool
 	Young  bool // ephemeral and only just started, whereas all nodes are New for a new planner or cluster
 	Brief  bool // Away only briefly: keeps its replicas, whichever other node leaves
-	Unfit  bool // has a lasting fault: gets no replicas for balance, and others only as a last resort
+	Unfit  bool // has a lasting fault: gets a replica only as a last resort, or to prevent a zone's majority
 	NoRoom bool // its disk is nearly full: keeps its replicas and gets none
 	// Idle marks a node that runs no Own. The other nodes are workers. If no worker stays, Idle has no
 	// effect.
@@ -40,7 +40,7 @@ type Shard struct {
 	// Input.Nodes counts as gone.
 	Nodes []string
 	// Busy means that the membership is still being changed to Nodes. The shard is left alone,
-	// unless one of Nodes is in Slow.
+	// unless one of Nodes is in Slow, or the shard is Stuck and its only workers are away.
 	Busy bool
 	// Voters are the current voters, if the membership is being changed and they are known.
 	// Otherwise the voters are Nodes.

@@ -28,6 +28,7 @@ type plan struct {
 	undecided []string // those of Input.Undecided that settled does not count
 
 	mixed       bool // there are both workers and idle nodes
+	paired      bool // see pairsWorkersWithIdleNodes
 	ownerWeight int  // total weight of the nodes among which ownerships are divided
 	ownerships  int  // shards that are divided among those nodes
 }
@@ -48,6 +49,7 @@ type shard struct {
 	lost      []int // slow nodes in the layout; nodes has gone stand-ins for them
 	lagging   []int // live nodes whose voters do not follow the log
 	locked    bool  // busy, or moved already, or not able to move
+	stuck     bool  // busy for a long time, although the voters have a quorum
 	recovered bool  // see Shard.Recovered
 }
 
@@ -71,6 +73,7 @@ func newPlan(in Input) *plan {
 	})
 	p.system = p.systemGoal()
 	p.findWorkers()
+	p.paired = p.pairsWorkersWithIdleNodes()
 	total := 0
 	for _, s := range in.Shards {
 		total += len(s.Nodes)
@@ -108,6 +111,7 @@ func newPlan(in Input) *plan {
 			x.lagging = append(x.lagging, n)
 		}
 		x.locked = s.Busy && len(lost) == 0 || !p.majority(x.voting())
+		x.stuck = s.Stuck && p.majority(x.voting())
 		p.shards[i] = x
 		p.count(i, nodes, 1)
 		p.total += p.goal(i)

@@ -37,12 +37,13 @@ func (p *plan) ranking(s int, nodes []int) func(n int) rank {
 	besideYoung := p.anyYoung(nodes)
 	besideProbation := slices.ContainsFunc(nodes, func(n int) bool { return p.nodes[n].OnProbation })
 	needsWorker := s > 0 && p.mixed && p.workers(nodes) < wantedWorkers
+	waivesCap := needsWorker && !p.hasWorkerBelowCap(nodes)
 	goal := p.goal(s)
 	zonesSuffice := goal > 1 && p.fitsZones(goal)
 	return func(n int) rank {
 		x := &p.nodes[n]
 		r := rank{slow: p.isSlow(s, n), inZone: p.inZone(nodes, x.zone), idle: needsWorker && x.Idle}
-		if neededWorker := needsWorker && !x.Idle; !neededWorker {
+		if x.Idle || !waivesCap {
 			r.full = p.full(n)
 		}
 		if zonesSuffice && x.zone > 0 {
@@ -60,6 +61,16 @@ func (p *plan) ranking(s int, nodes []int) func(n int) rank {
 		}
 		return r
 	}
+}
+
+// hasWorkerBelowCap reports whether a fit worker that is not full could join nodes.
+func (p *plan) hasWorkerBelowCap(nodes []int) bool {
+	for n := range p.nodes {
+		if p.nodes[n].provenWorker() && p.free(nodes, n) && !p.full(n) {
+			return true
+		}
+	}
+	return false
 }
 
 // falseFirst orders false before true.

@@ -130,12 +130,13 @@ func (c *shape) checkZones() error {
 }
 
 // checkSuccessors checks the bound on inheritance among equal workers. Beside idle nodes, the zones or the
-// load may leave a shard with only one possible successor.
+// load may leave a shard with only one possible successor, unless each of three zones has one worker.
 func (c *shape) checkSuccessors() error {
 	if c.weighted || c.farZone {
 		return nil
 	}
-	return c.checkInheritance(func(s Shard) bool { return slices.ContainsFunc(s.Nodes[2:], c.isWorker) })
+	paired := newPlan(c.Input).paired
+	return c.checkInheritance(func(s Shard) bool { return paired || slices.ContainsFunc(s.Nodes[2:], c.isWorker) })
 }
 
 // wantQuietRestarts checks that a short restart of any node moves nothing. With unequal weights, the absence

@@ -75,6 +75,27 @@ func TestNext_SmallZone(t *testing.T) {
 	}
 }
 
+// Beside idle nodes, a worker with a misspelt zone keeps to the cap while other workers are below it.
+func TestNext_SmallZoneBesideIdleNodes(t *testing.T) {
+	const shards, workers, nodes = 240, 10, 41
+	c, last := newSpread(nodes, 1, shards), nodes-1
+	for i := workers; i < last; i++ {
+		c.Nodes[i].Idle = true
+	}
+	c.Nodes[last].Zone = "small"
+	c.settle(t)
+	for i := range workers {
+		replacement := c.Nodes[i]
+		replacement.ID += "b"
+		c.Nodes = append(c.Nodes, replacement)
+		c.set(Leaving, i)
+		c.settle(t)
+	}
+	if got, most := c.replicas(last), 4*3*shards/(nodes-1)+1; got > most {
+		t.Errorf("the only node of its zone has %d replicas, want at most %d", got, most)
+	}
+}
+
 // Restarting nodes with a zone one by one causes only slightly more moves than setting all zones at
 // once.
 func TestNext_ZonesToldOneByOne(t *testing.T) {

@@ -37,6 +37,9 @@ func (p *plan) workersAreEqual() bool {
 	return len(weights) == 1
 }
 
+// provenWorker reports whether n is a worker that is neither new nor unfit.
+func (n *node) provenWorker() bool { return !n.Idle && !n.New && !n.Unfit }
+
 // works reports whether n is a worker that stays.
 func (n *node) works() bool { return !n.Idle && !n.lost() }
 
@@ -54,43 +57,58 @@ func (p *plan) workers(nodes []int) (sum int) {
 // never counts. Beside idle nodes, only the shards that a worker can work on count.
 func (p *plan) shared(s int, nodes []int) bool { return s > 0 && (!p.mixed || p.workers(nodes) > 0) }
 
-// losesWorker reports whether moving a replica of shard s would leave the shard too few workers.
+// losesWorker reports whether moving a replica of shard s would leave the shard too few workers, or undo
+// the third worker's relief of a successor.
 func (p *plan) losesWorker(s, from, to int) bool {
-	return s > 0 && p.nodes[to].Idle && !p.nodes[from].Idle && p.workers(p.shards[s].nodes) <= wantedWorkers
+	if s == 0 || !p.nodes[to].Idle || p.nodes[from].Idle {
+		return false
+	}
+	nodes := p.shards[s].nodes
+	if p.workers(nodes) <= wantedWorkers {
+		return true
+	}
+	return p.paired && (from == nodes[0] || p.room(succession{nodes[0], without(nodes, from)[1]}) <= 0)
 }
 
 // replaceAbsentWorkers gives a worker to each shard whose workers have all been away for longer than a
-// restart. The worker takes the place of an absent node.
+// restart. The worker takes the place of an absent node, which may be a stand-in that failed during its copy.
 func (p *plan) replaceAbsentWorkers() {
 	absent := func(n int) bool { return p.nodes[n].State == Away && !p.nodes[n].Brief }
 	canWork := func(n int) bool { return !p.nodes[n].Idle && !absent(n) }
 	for s := 1; p.mixed && s < len(p.shards) && p.left > 0; s++ {
-		nodes := p.shards[s].nodes
-		if p.shards[s].locked || slices.ContainsFunc(nodes, canWork) {
+		x, nodes := &p.shards[s], p.shards[s].nodes
+		if slices.ContainsFunc(nodes, canWork) {
 			continue
 		}
-		if from, to := p.workerFor(s, absent); to >= 0 {
+		mayGive := func(n int) bool {
+			blocksChange := x.stuck && !slices.Contains(x.voting(), n)
+			return absent(n) && (!x.locked || blocksChange)
+		}
+		if from, to := p.workerFor(s, mayGive); to >= 0 {
 			why := fmt.Sprintf("node %s is away, and no other replica runs Own", p.nodes[from].ID)
 			p.move(s, p.lead(s, append(without(nodes, from), to)), why)
 		}
 	}
 }
 
-// spreadToWorkers moves replicas from idle nodes to workers, first for shards without any worker. A
-// new node may yet become a worker, so it keeps its replicas.
+// spreadToWorkers moves replicas from idle nodes to workers, first for shards without any worker.
 func (p *plan) spreadToWorkers() {
-	staysIdle := func(n int) bool { return p.nodes[n].Idle && !p.nodes[n].New }
 	for have := 0; p.mixed && have < wantedWorkers; have++ {
 		for s := 1; s < len(p.shards) && p.left > 0; s++ {
-			nodes := p.shards[s].nodes
-			if !p.movable(s) || p.workers(nodes) != have {
-				continue
-			}
-			if from, to := p.workerFor(s, staysIdle); to >= 0 {
-				why := fmt.Sprintf("balance: from node %s, which runs no Own, to %s", p.nodes[from].ID, p.nodes[to].ID)
-				p.move(s, p.lead(s, append(without(nodes, from), to)), why)
+			if p.movable(s) && p.workers(p.shards[s].nodes) == have {
+				p.addWorker(s)
 			}
 		}
+	}
+}
+
+// addWorker moves a replica of shard s from an idle node to a worker, if possible. A new node may yet become
+// a worker, so it keeps its replicas.
+func (p *plan) addWorker(s int) {
+	staysIdle := func(n int) bool { return p.nodes[n].Idle && !p.nodes[n].New }
+	if from, to := p.workerFor(s, staysIdle); to >= 0 {
+		why := fmt.Sprintf("balance: from node %s, which runs no Own, to %s", p.nodes[from].ID, p.nodes[to].ID)
+		p.move(s, p.lead(s, append(without(p.shards[s].nodes, from), to)), why)
 	}
 }
 

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
+	"unicode"
 )
 
 // Each shard has two workers in front, and the workers' shares differ by at most one.
@@ -108,6 +110,29 @@ func TestNext_SuccessorsBesideIdleNodes(t *testing.T) {
 	}
 }
 
+// The bound on inheritance holds if each of three zones has one worker beside idle nodes. Every shard ends
+// with two workers, so the planner of release 0.8.0 finds no replica to move to an idle node.
+func TestNext_OneWorkerInEachZone(t *testing.T) {
+	for nodes := 6; nodes <= 12; nodes++ {
+		for shards := 4; shards <= 64; shards++ {
+			c := newSpread(nodes, 3, shards+1)
+			c.Together = 4
+			for i := range c.Nodes {
+				c.Nodes[i].Idle = i >= 3
+			}
+			c.settle(t)
+			if err := c.checkInheritance(func(Shard) bool { return true }); err != nil {
+				t.Errorf("%d nodes, %d shards: %v", nodes, shards, err)
+			}
+			for _, s := range c.Shards[1:] {
+				if slices.Contains([]string{"n0", "n1", "n2"}, s.Nodes[2]) {
+					t.Errorf("%d nodes, %d shards: got the layout %v, want two workers", nodes, shards, s.Nodes)
+				}
+			}
+		}
+	}
+}
+
 // checkInheritance checks that no successor of the selected shards inherits more than half of their owner's
 // shards, rounded up.
 func (c *cluster) checkInheritance(selected func(Shard) bool) error {
@@ -152,6 +177,33 @@ func TestNext_AbsentWorker(t *testing.T) {
 			}
 			if got != tt.want {
 				t.Errorf("got the preferred owner %s, want %s", got, tt.want)
+			}
+		})
+	}
+}
+
+// A change that waits for an absent stand-in gets another worker, if the voters can carry that out.
+func TestNext_AbsentStandIn(t *testing.T) {
+	for name, tt := range map[string]struct {
+		nodes, voters, want string
+	}{
+		"Away":          {"x/a!away y/a b/b c/c", "w,b,c", "y,b,c"},
+		"Restarting":    {"x/a!brieflyaway y/a b/b c/c", "w,b,c", ""},
+		"NextCrowds":    {"x/a!away y/b b/b c/c", "w,b,c", ""},
+		"NoQuorum":      {"x/a!away y/a b/b c/c!away", "w,b,c", ""},
+		"VotersUnknown": {"x/a!away y/a b/b c/c", "", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			in := Input{Replicas: 3, Moves: 9, Nodes: nodes(t, tt.nodes+" w/a!away"), Shards: shards("y,b,c!busy x,b,c!busy")}
+			in.Nodes[2].Idle, in.Nodes[3].Idle = true, true
+			in.Shards[1].Stuck = true
+			in.Shards[1].Voters = strings.FieldsFunc(tt.voters, unicode.IsPunct)
+			got := ""
+			for _, m := range Next(in) {
+				got = strings.Join(m.Nodes, ",")
+			}
+			if got != tt.want {
+				t.Errorf("got the layout %q, want %q", got, tt.want)
 			}
 		})
 	}

@@ -177,7 +177,8 @@ func TestLayout_OneWorkerAmongWebNodes(t *testing.T) {
 	runLayout(t, layout{zones: "A" + strings.Repeat("a", 15), shards: 16}, func(*testing.T, *service) {})
 }
 
-// Web nodes and workers run in three zones. The work fails over after the loss of a worker or of a zone.
+// Web nodes and workers run in three zones. The work fails over after the loss of a worker or of a zone,
+// and the other workers share it.
 func TestLayout_WebAndWorkers(t *testing.T) {
 	for name, lost := range map[string][]int{"Worker": {0}, "Zone": {0, 3}} {
 		t.Run(name, func(t *testing.T) {
@@ -187,6 +188,10 @@ func TestLayout_WebAndWorkers(t *testing.T) {
 					s.Kill(i)
 				}
 				s.wantAllRunWithin(1500 * time.Millisecond)
+				time.Sleep(3 * time.Second)
+				if got, want := s.split()[:2], []int{3, 3}; !slices.Equal(got, want) {
+					t.Errorf("got the split %v, want %v", got, want)
+				}
 			})
 		})
 	}
@@ -318,6 +323,19 @@ func TestLayout_OnlyWorkerReturns(t *testing.T) {
 		s.restart(0)
 		s.wantAllRunWithin(10 * time.Second)
 		s.wantNoPause(40 * time.Second)
+	})
+}
+
+// If the stand-in for an absent worker crashes during its copy, the shard goes to the next worker.
+func TestLayout_StandInCrashes(t *testing.T) {
+	runLayout(t, layout{zones: "Abc", later: "aa", shards: 1}, func(t *testing.T, s *service) {
+		s.Shutdown(0)
+		slow := s.addSlowWorker()
+		s.awaitAssigned(slow)
+		s.own(s.Add(nil))
+		time.Sleep(10 * time.Second)
+		s.Kill(slow)
+		s.wantAllRunWithin(45 * time.Second)
 	})
 }
 
