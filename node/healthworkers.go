@@ -6,7 +6,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
+
+// rolloutOverlap is how long a rollout may run a new worker beside the old one. Kubernetes gives a step of
+// a rollout that long by default.
+const rolloutOverlap = 10 * time.Minute
 
 // steadyWorkers returns the members that are up and have run Own for a minute. It omits younger workers,
 // so that a start or a rollout causes no warning, and nodes of release 0.8.0 or earlier.
@@ -56,21 +61,32 @@ func whyUnattended(s ShardHealth, workers []MemberHealth) string {
 
 // surplusWarnings names the workers that have no shard because there are too few shards. One spare worker
 // is a common reserve, and a single shard is the way to run one active worker with standbys.
-func (h *Health) surplusWarnings(workers []MemberHealth) []string {
+func (n *Node) surplusWarnings(shards []ShardHealth, workers []MemberHealth) []string {
 	var idle []string
-	shards, eligible := h.Shards[1:], 0
-	for _, m := range workers {
-		if !m.mayOwn() {
-			continue
-		}
-		eligible++
+	eligible := slices.DeleteFunc(slices.Clone(workers), func(m MemberHealth) bool { return !m.mayOwn() })
+	for _, m := range eligible {
 		if !slices.ContainsFunc(shards, func(s ShardHealth) bool { return s.Owner == m.ID }) {
 			idle = append(idle, m.Label())
 		}
 	}
-	if len(shards) == 1 || eligible <= len(shards)+1 {
+	hasSurplus := len(shards) > 1 && len(eligible) > len(shards)+1
+	if !hasSurplus || n.mayBeSurge(eligible, len(shards)) {
 		return nil
 	}
 	return []string{fmt.Sprintf("%d workers run Own for only %d shards, so %s have no shard: run fewer workers, or use a pool, which can have more partitions",
-		eligible, len(shards), listNodes(idle))}
+		len(eligible), len(shards), listNodes(idle))}
+}
+
+// mayBeSurge reports whether a rollout can explain a surplus: some worker is young, and no release has over
+// a quarter more workers than shards. The quarter is the default surge of Kubernetes, and covers programs
+// that set no Release.
+func (n *Node) mayBeSurge(workers []MemberHealth, shards int) bool {
+	inRelease, most := map[string]int{}, 0
+	for _, m := range workers {
+		record, _ := n.peers.Gossip.Member(m.ID)
+		inRelease[record.Release]++
+		most = max(most, inRelease[record.Release])
+	}
+	young := func(m MemberHealth) bool { return n.peers.KnownUptime(m.ID) < rolloutOverlap }
+	return most <= shards+(shards+3)/4 && slices.ContainsFunc(workers, young)
 }

@@ -3,6 +3,9 @@ package node
 import (
 	"context"
 	"fmt"
+	"reflect"
+	"runtime"
+	"strings"
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/hold"
@@ -171,9 +174,20 @@ func (n *Node) Own(ctx context.Context, opts *OwnOptions, fn func(context.Contex
 		}
 		return nil
 	}
+	if isEtcdCallback(fn) {
+		ctx = base.InBackground(ctx)
+	}
 	set, leave := n.net.fitness.Work.JoinCallbacks(ctx, work.Name{Kind: base.WorkOwn}, work.Shards)
 	defer leave()
 	return n.workers.Run(ctx, opts.Name, set, opts.Max, userShards, func(ctx context.Context, o *shard.Ownership) error {
 		return fn(ctx, Ownership{o, n})
 	})
+}
+
+// isEtcdCallback reports whether fn belongs to the etcd API, whose call of Own is not the program's work.
+// That module cannot mark its context as tasks and entities do: it must build against releases without the
+// mark, and its released versions run with this package.
+func isEtcdCallback(fn func(context.Context, Ownership) error) bool {
+	name := runtime.FuncForPC(reflect.ValueOf(fn).Pointer()).Name()
+	return strings.HasPrefix(name, "github.com/oarlock/oarlock/node/etcdapi/internal/owner.")
 }

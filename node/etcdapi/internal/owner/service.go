@@ -81,6 +81,7 @@ func (s *Service) Close() {
 }
 
 // own returns at once, because the node's probes would wait until a running callback has lasted.
+// Node.Own recognizes this callback by its package, and does not count it as the work of the program.
 func (s *Service) own(_ context.Context, o node.Ownership) error {
 	if o.Shard().ID() == s.keyspace.Shard.ID() {
 		s.running.Go(func() { s.keepCoordinator(o) }) // Stops when the ownership or the service ends.

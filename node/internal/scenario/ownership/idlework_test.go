@@ -188,6 +188,39 @@ func TestNode_Health_RolloutIsQuiet(t *testing.T) {
 	})
 }
 
+// A surge causes no warning for ten minutes if it adds up to a quarter, or if its workers have another Release.
+func TestNode_Health_LongSurge(t *testing.T) {
+	for name, tc := range map[string]struct {
+		shards  int
+		release string
+	}{
+		"Quarter":      {5, ""},
+		"OtherRelease": {2, "new"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			configure := func(i int, c *node.Config) {
+				if i >= tc.shards {
+					c.Release = tc.release
+				}
+			}
+			harness.Run(t, tc.shards, &nodetest.Options{Shards: tc.shards, Replicas: 1, Config: configure}, func(t *testing.T, c *nodetest.Cluster) {
+				counter := harness.NewOwnCounter()
+				c.Add(nil)
+				c.Add(nil)
+				for i := range c.Len() {
+					defer counter.Own(t, c, i, 0)()
+				}
+				time.Sleep(70 * time.Second)
+				wantWorkWarnings(t, c, "after a minute")
+				if tc.release != "" { // Ten minutes of the larger cluster would take long.
+					time.Sleep(9 * time.Minute)
+					wantWorkWarnings(t, c, "after ten minutes", "4 workers run Own for only 2 shards")
+				}
+			})
+		})
+	}
+}
+
 // A callback that waits for a forgotten lock is reported after five minutes, with the current holder. Other
 // waits are not reported.
 func TestNode_Health_CallbackWaitsForLock(t *testing.T) {
