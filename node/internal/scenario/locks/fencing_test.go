@@ -49,7 +49,7 @@ func classes() map[any]map[string]string {
 		&node.Leadership{}: hold(map[string]string{"Proclaim": guarded, "Transfer": guarded, "Resign": returns}),
 		&node.Run{}:        hold(map[string]string{"Attempt": local}),
 		&node.Session{}:    hold(map[string]string{"Close": returns}),
-		node.Ownership{}:   hold(map[string]string{"Shard": local}),
+		node.Ownership{}:   hold(map[string]string{"Shard": local, "Contains": local}),
 	}
 }
 
