@@ -45,7 +45,7 @@ func hungMachine(t *testing.T) *fsm.Machine {
 // An owner identifies itself while an Apply waits for the disk.
 func TestOwnership_Query_IdentifyDuringApply(t *testing.T) {
 	rt := base.NewRuntime(base.Config{}, &env.Env{Clock: env.NewVirtual(time.Now())}, hclog.NewNullLogger(), nil)
-	s := &shared{rt: rt, store: disk.New(rt, nil), shards: 1, duties: func(*Ownership) []Duty { return nil }}
+	s := &shared{rt: rt, store: disk.New(rt, nil), shards: 1, workers: noCallbacks{}, duties: func(*Ownership) []Duty { return nil }}
 	cluster := topology.New(rt, nil, nil, nil, &wire.Plan{Sets: []*wire.ReplicaSet{{}}})
 	rep := newReplica(&Local{shared: s, Shard: cluster.Shard(0)}, 1)
 	rep.machine.Store(hungMachine(t))
@@ -65,3 +65,8 @@ func TestOwnership_Query_IdentifyDuringApply(t *testing.T) {
 		t.Error("got no answer during the Apply")
 	}
 }
+
+// noCallbacks answers the only question that an owner's identity has for the calls of Own.
+type noCallbacks struct{ Workers }
+
+func (noCallbacks) Unattended(*Ownership) bool { return false }
