@@ -133,6 +133,7 @@ func TestDrain_Deliberate(t *testing.T) {
 				f.drain(quickDrain, i)
 				f.stop(i)
 				f.wantCopies(4, 3)
+				time.Sleep(6 * time.Second) // The drain may have moved the planner, which then waits for gossip.
 			}
 			f.drain(quickDrain, 2, 3)
 			f.wantCopies(4, 1)
