@@ -60,12 +60,14 @@ func (b *Balancer) isDetour(local *shard.Local, to string, now time.Duration) bo
 // up. The owner then stays for longer than maxLearnerWait, even if that replica's node fails. The planner
 // ends the wait when it gives up on the replica.
 func (b *Balancer) stopsWork(local *shard.Local, to string) bool {
-	catchesUp := b.prefersLearner(local) || len(local.Layout().GetLeaving()) > 0
+	if catchesUp := b.prefersLearner(local) || len(local.Layout().GetLeaving()) > 0; !catchesUp {
+		return false
+	}
 	own := b.ownCandidate(local)
 	if own.yields { // The new replica waits for another owner.
 		return false
 	}
-	return catchesUp && own.runsOwn && !b.candidateOf(local, to).runsOwn
+	return own.runsOwn && !b.candidateOf(local, to).runsOwn
 }
 
 // improves reports whether a node would be a better owner than this node, whatever the layout says.

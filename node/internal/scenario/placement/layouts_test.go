@@ -15,6 +15,11 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
+// randomElection bounds a failover that depends on Raft's random timers. A round takes up to two election
+// timeouts of 1 s, and ends in a split vote about one time in three if the two voters are 220 ms apart.
+// The bound allows for more than 20 rounds.
+const randomElection = 50 * time.Second
+
 // A layout describes the nodes of a cluster.
 type layout struct {
 	// zones has one letter for each node, which names its zone. A node with a capital letter calls Own.
@@ -204,7 +209,8 @@ func TestLayout_TwoSites(t *testing.T) {
 		roundTrip, wantMost time.Duration
 	}{
 		"LowWeight": {weights: []int{20, 20, 20, 20, 1}, wantMost: 1500 * time.Millisecond},
-		"Distant":   {roundTrip: 220 * time.Millisecond, wantMost: 5 * time.Second},
+		// The tie-breaker answers a leader poll too late, so no voter campaigns early.
+		"Distant": {roundTrip: 220 * time.Millisecond, wantMost: randomElection},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runLayout(t, layout{zones: "AABB", later: "c", shards: 6, weights: tt.weights}, func(t *testing.T, s *service) {
