@@ -238,7 +238,7 @@ var levels = [][]string{
 // features lists the public packages below node, each with the packages of node/internal that it and
 // its subpackages may import.
 var features = map[string][]string{
-	"node/admin":     {"cluster/moves", "upper/taskstore", "base", "bridge", "base/keyspace", "base/printable", "storage/writeback"},
+	"node/admin":     {"cluster/moves", "upper/taskstore", "base", "bridge", "base/keyspace", "base/printable", "base/syncx", "storage/writeback"},
 	"node/app":       {"base", "bridge", "client/forward", "base/printable", "base/syncx", "upper/service", "upper/service/settings"},
 	"node/call":      {"client/admission", "base", "client/call", "base/codec", "wire"},
 	"node/barrier":   {"upper/definitions", "base"},
@@ -246,7 +246,7 @@ var features = map[string][]string{
 	"node/cmd":       nil,
 	"node/crdt":      {"bridge", "base/syncx"},
 	"node/cron":      {"upper/definitions", "base", "base/cronexpr", "base/syncx", "bridge"},
-	"node/discovery": {"base", "bridge"},
+	"node/discovery": {"base", "bridge", "base/syncx"},
 	"node/entity":    {"upper/definitions", "base", "bridge", "client/admission", "client/call", "base/codec", "base/keyspace", "base/syncx"},
 	"node/fence":     nil,
 	"node/ids":       nil,

@@ -6,10 +6,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 )
 
@@ -118,14 +118,10 @@ func (n *Node) memberWarnings(ctx context.Context) (all []string) {
 		return m.State != MemberAlive || !m.HasWarnings
 	})
 	answers, answered := make([][]string, len(members)), make([]bool, len(members))
-	var wg sync.WaitGroup
-	for i, m := range members[:min(len(members), maxAskedForProblems)] {
-		wg.Go(func() { // Stops with the answer or with ctx.
-			b, err := n.Ask(ctx, m.ID, warningsTopic, nil)
-			answered[i] = err == nil && json.Unmarshal(b, &answers[i]) == nil
-		})
-	}
-	wg.Wait()
+	syncx.Each(members[:min(len(members), maxAskedForProblems)], func(i int, m membership.Member) {
+		b, err := n.Ask(ctx, m.ID, warningsTopic, nil)
+		answered[i] = err == nil && json.Unmarshal(b, &answers[i]) == nil
+	})
 	var remaining []string
 	nodes := map[string][]string{} // by warning
 	different := 0

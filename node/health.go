@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
@@ -185,13 +184,7 @@ func (n *Node) Health(ctx context.Context) (Health, error) {
 func (n *Node) identifyOwners(ctx context.Context, cl *cluster) []*wire.Identity {
 	ctx, cancel := context.WithTimeout(ctx, 2*n.rt.AttemptTimeout())
 	defer cancel()
-	owners := make([]*wire.Identity, len(cl.parts))
-	var wg sync.WaitGroup
-	for i, g := range cl.parts {
-		wg.Go(func() { owners[i] = n.identifyOwner(ctx, g) }) // Stops when the owner answers or ctx ends.
-	}
-	wg.Wait()
-	return owners
+	return syncx.Map(cl.parts, func(g *shardParts) *wire.Identity { return n.identifyOwner(ctx, g) })
 }
 
 // identifyOwner returns the answer of the shard's owner, or nil. It gives a new owner the time to hear

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // shutdownHooks holds the functions that run when the node is drained or stopped.
@@ -88,12 +90,7 @@ func (h *hookSet) run(ctx context.Context, fns ...func(context.Context) error) e
 		return nil
 	}
 	defer close(done)
-	errs := make([]error, len(fns))
-	var wg sync.WaitGroup
-	for i, fn := range fns {
-		wg.Go(func() { errs[i] = fn(ctx) }) // Stops at the latest when ctx ends.
-	}
-	wg.Wait()
+	errs := syncx.Map(fns, func(fn func(context.Context) error) error { return fn(ctx) })
 	return errors.Join(errs...)
 }
 

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/storage/disk"
 )
 
@@ -251,12 +251,7 @@ func (n *Node) Ready(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	errs := make([]error, len(cl.parts))
-	var wg sync.WaitGroup
-	for i, g := range cl.parts {
-		wg.Go(func() { errs[i] = g.router.Ready(ctx) }) // Stops when the shard is ready or ctx ends.
-	}
-	wg.Wait()
+	errs := syncx.Map(cl.parts, func(g *shardParts) error { return g.router.Ready(ctx) })
 	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 	if more := len(errs) - maxShardsInReadyError; more > 0 {
 		errs = append(errs[:maxShardsInReadyError], fmt.Errorf("and %d more shards", more))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/entity"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
@@ -77,13 +78,7 @@ func (c *call) entityKinds() ([]EntityKind, error) {
 		ctx, cancel := context.WithTimeout(ctx, bridge.Allow(c.node, surveyTimeout/2))
 		defer cancel()
 		kinds, err := entity.Kinds(ctx, c.node)
-		all := make([]EntityKind, len(kinds))
-		var reading sync.WaitGroup
-		for i, kind := range kinds {
-			reading.Go(func() { all[i] = c.summarizeKind(ctx, kind) }) // Stops at the timeout.
-		}
-		reading.Wait()
-		return all, err
+		return syncx.Map(kinds, func(kind entity.KindInfo) EntityKind { return c.summarizeKind(ctx, kind) }), err
 	})
 }
 

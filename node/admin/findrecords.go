@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
@@ -27,10 +28,9 @@ func (c *call) findRecords() (Page[Record], error) {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx(), bridge.Allow(c.node, findPatience))
 	defer cancel()
-	found, errs := make([]Record, len(shards)), make([]error, len(shards))
-	forEach(shards, func(i int, s *node.Shard) {
+	found, errs := syncx.TryMap(shards, func(s *node.Shard) (Record, error) {
 		rec, err := s.Get(ctx, key)
-		found[i], errs[i] = recordOf(s.ID(), rec, false), err
+		return recordOf(s.ID(), rec, false), err
 	})
 	for i, err := range errs {
 		switch {

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 const (
@@ -151,11 +152,10 @@ func (c *call) summarizeLocks() (LockSummary, error) {
 	}
 	return c.lockSummary.get(c.ctx(), func(ctx context.Context) (LockSummary, error) {
 		sum := LockSummary{ByNode: map[string]int{}, MostWaiters: []Lock{}, Oldest: []Lock{}, Service: &LockCounts{}}
-		errs := make([]error, len(shards))
 		var mu sync.Mutex // guards sum
-		forEach(shards, func(i int, s *node.Shard) {
+		errs := syncx.Map(shards, func(s *node.Shard) error {
 			read := func(ctx context.Context) iter.Seq2[node.LockInfo, error] { return s.Locks(ctx, "") }
-			errs[i] = scan(ctx, c.patience(), read, func(l node.LockInfo) bool {
+			return scan(ctx, c.patience(), read, func(l node.LockInfo) bool {
 				mu.Lock()
 				defer mu.Unlock()
 				sum.add(s.ID(), l)

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
@@ -96,9 +96,8 @@ func (l listing[In, Out]) page(c *call) (Page[Out], error) {
 	for window := firstWindow; len(shards) > 0; window = min(4*window, maxWindow) {
 		batch := shards[:min(window, len(shards))]
 		shards = shards[len(batch):]
-		found, errs := make([][]Out, len(batch)), make([]error, len(batch))
-		forEach(batch, func(i int, s *node.Shard) {
-			found[i], errs[i] = l.first(c.ctx(), c.patience(), s, after, limit-len(page.Items))
+		found, errs := syncx.TryMap(batch, func(s *node.Shard) ([]Out, error) {
+			return l.first(c.ctx(), c.patience(), s, after, limit-len(page.Items))
 		})
 		for i, s := range batch {
 			for _, item := range found[i] {
@@ -158,13 +157,4 @@ func scan[T any](ctx context.Context, patience time.Duration, read func(context.
 		idle.Reset(patience)
 	}
 	return nil
-}
-
-// forEach calls f for all shards at once, and waits for the calls.
-func forEach(shards []*node.Shard, f func(i int, s *node.Shard)) {
-	var wg sync.WaitGroup
-	for i, s := range shards {
-		wg.Go(func() { f(i, s) }) // Stops when f returns.
-	}
-	wg.Wait()
 }

@@ -5,9 +5,9 @@ import (
 	"context"
 	"net/url"
 	"slices"
-	"sync"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/pool"
 )
@@ -95,12 +95,7 @@ func (c *call) poolPlans(ctx context.Context) ([]pool.Plan, error) {
 	}
 	ctx, cancel = context.WithTimeout(ctx, bridge.Allow(c.node, surveyTimeout))
 	defer cancel()
-	plans, errs := make([]pool.Plan, len(names)), make([]error, len(names))
-	var reading sync.WaitGroup
-	for i, name := range names {
-		reading.Go(func() { plans[i], errs[i] = pool.Describe(ctx, c.node, name) }) // Stops at the timeout.
-	}
-	reading.Wait()
+	plans, errs := syncx.TryMap(names, func(name string) (pool.Plan, error) { return pool.Describe(ctx, c.node, name) })
 	return slices.DeleteFunc(plans, func(p pool.Plan) bool { return p.Name == "" }), cmp.Or(err, cmp.Or(errs...))
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 	"github.com/oarlock/oarlock/node/pool"
@@ -59,11 +60,9 @@ func (h *taskHolders) readWorkers(ctx context.Context) error {
 }
 
 func (h *taskHolders) readOwners(ctx context.Context) {
-	shards := slices.Collect(h.node.Shards())
-	h.plan.Partitions = make([]pool.Assignment, len(shards))
-	forEach(shards, func(i int, s *node.Shard) {
+	h.plan.Partitions = syncx.Map(slices.Collect(h.node.Shards()), func(s *node.Shard) pool.Assignment {
 		owner, _, _ := h.node.Owner(ctx, s.ID()) // An error leaves the ID empty.
-		h.plan.Partitions[i] = pool.Assignment{Shard: s.ID(), Holder: owner.ID}
+		return pool.Assignment{Shard: s.ID(), Holder: owner.ID}
 	})
 	for _, a := range h.plan.Partitions {
 		if a.Holder == "" {

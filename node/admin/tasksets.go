@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
@@ -39,11 +39,7 @@ func (c *Client) TaskSets(ctx context.Context) ([]TaskSet, error) {
 func (c *call) taskSets() ([]TaskSet, error) {
 	return c.taskSummary.get(c.ctx(), func(ctx context.Context) ([]TaskSet, error) {
 		sets, err := c.listTaskSets(ctx)
-		var reading sync.WaitGroup
-		for i := range sets {
-			reading.Go(func() { c.countTasks(ctx, &sets[i]) }) // Stops at the timeouts of its reads.
-		}
-		reading.Wait()
+		syncx.Each(sets, func(i int, _ TaskSet) { c.countTasks(ctx, &sets[i]) })
 		return sets, err
 	})
 }
@@ -87,7 +83,7 @@ func (c *call) countTasks(ctx context.Context, set *TaskSet) {
 	defer cancel()
 	shards := slices.Collect(c.node.Shards())
 	tasks, paused, errs := make([]int, len(shards)), make([]int, len(shards)), make([]error, len(shards))
-	forEach(shards, func(i int, s *node.Shard) {
+	syncx.Each(shards, func(i int, s *node.Shard) {
 		tasks[i], errs[i] = countBelow(ctx, s, keyspace.Tasks(set.Name))
 		if errs[i] == nil && tasks[i] > 0 {
 			paused[i], errs[i] = countBelow(ctx, s, keyspace.TaskPauses(set.Name))

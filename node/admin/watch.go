@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 const (
@@ -119,21 +121,15 @@ func (c *call) watch() error {
 
 // watchStarts checks that every shard answers, and fixes the revision at which its watch begins.
 func (c *call) watchStarts(shards []*node.Shard, o node.WatchOptions) ([]node.WatchOptions, error) {
-	starts, errs := make([]node.WatchOptions, len(shards)), make([]error, len(shards))
-	forEach(shards, func(i int, s *node.Shard) {
-		var list *node.Listing
-		starts[i] = o
-		list, errs[i] = s.List(c.ctx(), "", &node.ListOptions{Limit: 1, KeysOnly: true})
-		if errs[i] == nil && o.From == 0 && !o.Initial {
-			starts[i].From = list.Revision + 1
+	starts, errs := syncx.TryMap(shards, func(s *node.Shard) (node.WatchOptions, error) {
+		start := o
+		list, err := s.List(c.ctx(), "", &node.ListOptions{Limit: 1, KeysOnly: true})
+		if err == nil && o.From == 0 && !o.Initial {
+			start.From = list.Revision + 1
 		}
+		return start, err
 	})
-	for _, err := range errs {
-		if err != nil {
-			return nil, err
-		}
-	}
-	return starts, nil
+	return starts, cmp.Or(errs...)
 }
 
 func (c *call) streamChanges(ctx context.Context, changes <-chan Change) error {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
@@ -48,12 +49,7 @@ func Unhealthy(ctx context.Context, n *node.Node) (map[string][]UnhealthyInstanc
 	members := slices.DeleteFunc(slices.Collect(n.Members()), func(m node.Member) bool {
 		return m.State == node.MemberFailed || m.State == node.MemberLeft
 	})
-	answers, errs := make([][]UnhealthyInstance, len(members)), make([]error, len(members))
-	var wg sync.WaitGroup
-	for i, m := range members {
-		wg.Go(func() { answers[i], errs[i] = askHealthTable(ctx, n, m) }) // stops with ctx at the latest
-	}
-	wg.Wait()
+	answers, errs := syncx.TryMap(members, func(m node.Member) ([]UnhealthyInstance, error) { return askHealthTable(ctx, n, m) })
 
 	all := slices.Concat(answers...)
 	slices.SortStableFunc(all, func(a, b UnhealthyInstance) int { return strings.Compare(a.Addr, b.Addr) })

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
 
@@ -42,11 +42,9 @@ func (s *Set[T]) replace(ctx context.Context, tasks map[string]T, dataOf func(ke
 		}
 	}
 	changes, errs := make([]taskstore.Changes, l.shards), make([]error, l.shards)
-	var replacing sync.WaitGroup
-	for i, wanted := range byShard {
-		replacing.Go(func() { changes[i], errs[i] = l.store.Replace(ctx, l.n.ShardAt(i+1), wanted) }) // Stops with ctx.
-	}
-	replacing.Wait()
+	syncx.Each(byShard, func(i int, wanted map[string][]byte) {
+		changes[i], errs[i] = l.store.Replace(ctx, l.n.ShardAt(i+1), wanted)
+	})
 	for _, c := range changes {
 		total.Add(c)
 	}

@@ -3,7 +3,6 @@ package shard
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
@@ -111,21 +110,16 @@ func (rep *Replica) winsLeaderPoll(ctx context.Context, own *wire.CanvassReply) 
 func (rep *Replica) askOpinions(ctx context.Context, voters []*wire.Replica) []*wire.CanvassReply {
 	ctx, cancel := context.WithTimeout(ctx, rep.rt.Timing().LeaderPoll)
 	defer cancel()
-	replies := make([]*wire.CanvassReply, len(voters))
-	var asking sync.WaitGroup
-	for i, r := range voters {
+	return syncx.Map(voters, func(r *wire.Replica) *wire.CanvassReply {
 		if r.GetId() == rep.ID {
-			continue
+			return nil
 		}
-		asking.Go(func() { // Stops when answered or when ctx ends.
-			q, reply := &wire.CanvassRequest{Header: rep.peers.Header(), Shard: uint32(rep.local.ID), Replica: r.GetId()}, &wire.CanvassReply{}
-			if rep.peers.Call(ctx, r.GetNode(), wire.MethodCanvass, q, reply) == nil {
-				replies[i] = reply
-			}
-		})
-	}
-	asking.Wait()
-	return replies
+		q, reply := &wire.CanvassRequest{Header: rep.peers.Header(), Shard: uint32(rep.local.ID), Replica: r.GetId()}, &wire.CanvassReply{}
+		if rep.peers.Call(ctx, r.GetNode(), wire.MethodCanvass, q, reply) != nil {
+			return nil
+		}
+		return reply
+	})
 }
 
 // shouldCampaign reports whether the voter at index self should campaign. replies has an element

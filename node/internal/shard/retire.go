@@ -134,14 +134,9 @@ func (s *Set) eachOwned(f func(*Ownership) error) error {
 			s.lockstep.ended.expect(o)
 		}
 	}
-	errs := make([]error, len(owned))
-	var wg sync.WaitGroup
-	for i, o := range owned {
-		wg.Go(func() { // Stops with the handover, which the drain timeout limits.
-			defer s.lockstep.ended.leave(o)
-			errs[i] = f(o)
-		})
-	}
-	wg.Wait()
+	errs := syncx.Map(owned, func(o *Ownership) error {
+		defer s.lockstep.ended.leave(o)
+		return f(o)
+	})
 	return cmp.Or(errs...)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -89,12 +88,7 @@ func (s *Session) commitEnd(ctx context.Context, guards ...*fsmpb.Guard) error {
 	graced := s.graceGrants
 	s.mu.Unlock()
 	for batch := range slices.Chunk(graced, commit.MaxOps) { // Concurrent operations share log entries.
-		var wg sync.WaitGroup
-		errs := make([]error, len(batch))
-		for i, g := range batch {
-			wg.Go(func() { errs[i] = g.endGrace(ctx) }) // Stops when answered or when ctx ends.
-		}
-		wg.Wait()
+		errs := syncx.Map(batch, func(g *Grant) error { return g.endGrace(ctx) })
 		if err := errors.Join(errs...); err != nil {
 			return err
 		}

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport/rpc"
@@ -41,12 +41,7 @@ func (b *Bootstrapper) Clock() (*wire.Restored, error) {
 func (b *Bootstrapper) readClocks(ctx context.Context, ids []string) []time.Time {
 	ctx, cancel := context.WithTimeout(ctx, time.Second+b.rt.Timing().LinkSlack)
 	defer cancel()
-	dates, errs := make([]time.Time, len(ids)), make([]error, len(ids))
-	var asking sync.WaitGroup
-	for i, id := range ids {
-		asking.Go(func() { dates[i], errs[i] = b.readClock(ctx, id) }) // Stops at the timeout.
-	}
-	asking.Wait()
+	dates, errs := syncx.TryMap(ids, func(id string) (time.Time, error) { return b.readClock(ctx, id) })
 	for i, err := range errs {
 		var refusal *rpc.RemoteError
 		switch {

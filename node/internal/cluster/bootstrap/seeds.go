@@ -8,10 +8,10 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // seedCheckTimeout limits how long Open waits for the names in Config.Join.
@@ -44,20 +44,16 @@ func CheckSeeds(ctx context.Context, rt *base.Runtime) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, seedCheckTimeout)
 	defer cancel()
-	errs := make([]error, len(rt.Config.Join))
-	var wg sync.WaitGroup
-	for i, seed := range rt.Config.Join {
+	errs := syncx.Map(rt.Config.Join, func(seed string) error {
 		host, _, _ := net.SplitHostPort(seed) // validated by Open
 		if IsLoopback(host) {
-			continue
+			return nil
 		}
-		wg.Go(func() { // Stops with the answer or the timeout.
-			if _, err := Lookup(rt)(ctx, host); errors.Is(err, errRemoteSeed) {
-				errs[i] = fmt.Errorf("%w: Config.Join has %q: %w", base.ErrInvalid, seed, err)
-			}
-		})
-	}
-	wg.Wait()
+		if _, err := Lookup(rt)(ctx, host); errors.Is(err, errRemoteSeed) {
+			return fmt.Errorf("%w: Config.Join has %q: %w", base.ErrInvalid, seed, err)
+		}
+		return nil
+	})
 	return errors.Join(errs...)
 }
 

@@ -138,12 +138,7 @@ func (c *Coordinator) askMembers(ctx context.Context, match func(membership.Memb
 	members := c.peers.Gossip.Select(func(m membership.Member) bool {
 		return cluster != "" && m.Cluster == cluster && m.ID != c.rt.ID.Node && peer.Up(m) && match(m)
 	})
-	states := make([]peerState, len(members))
-	var wg sync.WaitGroup
-	for i, m := range members {
-		wg.Go(func() { states[i] = c.askMember(ctx, m) }) // Stops with the answer or with ctx.
-	}
-	wg.Wait()
+	states := syncx.Map(members, func(m membership.Member) peerState { return c.askMember(ctx, m) })
 	all := survey{}
 	for i, m := range members {
 		all[m.ID] = states[i]

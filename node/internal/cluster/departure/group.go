@@ -4,9 +4,9 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/client/router"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -24,27 +24,21 @@ type group struct {
 func (c *Coordinator) describe(ctx context.Context, shards []*router.Router) []group {
 	ctx, cancel := base.WithStepTimeout(ctx, c.askTimeout())
 	defer cancel()
-	groups := make([]group, len(shards))
-	var wg sync.WaitGroup
-	for i, r := range shards {
-		wg.Go(func() { // Stops with the answer or with ctx.
-			g := &groups[i]
-			g.shard = r.Local.ID
-			g.owner, _ = r.Identify(ctx, 0)
-			for _, replica := range r.Local.Replicas() {
-				g.wanted = append(g.wanted, replica.GetNode())
-			}
-			g.voters = g.owner.GetVoters()
-			if rep := r.Local.Replica(); len(g.voters) == 0 && rep != nil {
-				g.voters = slices.Collect(maps.Values(rep.Voting()))
-			}
-			if len(g.voters) == 0 {
-				g.voters = g.wanted
-			}
-		})
-	}
-	wg.Wait()
-	return groups
+	return syncx.Map(shards, func(r *router.Router) group {
+		g := group{shard: r.Local.ID}
+		g.owner, _ = r.Identify(ctx, 0)
+		for _, replica := range r.Local.Replicas() {
+			g.wanted = append(g.wanted, replica.GetNode())
+		}
+		g.voters = g.owner.GetVoters()
+		if rep := r.Local.Replica(); len(g.voters) == 0 && rep != nil {
+			g.voters = slices.Collect(maps.Values(rep.Voting()))
+		}
+		if len(g.voters) == 0 {
+			g.voters = g.wanted
+		}
+		return g
+	})
 }
 
 // Replaced reports whether the owners confirm that none of the shards needs a replica on this node.

@@ -141,7 +141,7 @@ func (c *coordinator) propose(ctx context.Context, v survey, plan Plan) (map[int
 		q.Notes.Origins[step.Shard] = datadir.OriginNote{Epoch: intent.Epoch, From: string(step.Origin), Date: step.Date}
 	}
 	c.begun = true
-	_, errs := each(v.survivors(), func(id string) (struct{}, error) {
+	_, errs := syncx.TryMap(v.survivors(), func(id string) (struct{}, error) {
 		return ask[struct{}](ctx, c.Service, c.Runtime.Timing().Request, id, topicAccept, q)
 	})
 	return q.Intents, errors.Join(errs...)
@@ -191,11 +191,11 @@ func (c *coordinator) startGroups(ctx context.Context, plan Plan, intents map[in
 			return err
 		}
 	}
-	_, errs := each(slices.Collect(maps.Values(bySource)), func(steps []Step) (_ struct{}, err error) {
+	errs := syncx.Map(slices.Collect(maps.Values(bySource)), func(steps []Step) (err error) {
 		for _, step := range steps {
 			err = errors.Join(err, c.startAtSource(ctx, step, intents[step.Shard]))
 		}
-		return struct{}{}, err
+		return err
 	})
 	return errors.Join(errs...)
 }
@@ -215,6 +215,6 @@ func (c *coordinator) awaitOwners(ctx context.Context) error {
 	c.survey(ctx, c.members(true), reportRequest{})
 	ctx, cancel := context.WithTimeout(ctx, c.Runtime.Timing().Request+c.Runtime.Timing().Lease)
 	defer cancel()
-	_, errs := each(c.confirmed.Steps, func(x Step) (*wire.Identity, error) { return c.Routers.Routers[x.Shard].Identify(ctx, 0) })
+	_, errs := syncx.TryMap(c.confirmed.Steps, func(x Step) (*wire.Identity, error) { return c.Routers.Routers[x.Shard].Identify(ctx, 0) })
 	return errors.Join(errs...)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/raft"
 	"github.com/oarlock/oarlock/node/internal/shard"
@@ -106,7 +107,7 @@ func (s *Service) hasRoom() bool {
 func (s *Service) probe(ctx context.Context, nodes []string) (reached []string) {
 	ctx, cancel := context.WithTimeout(ctx, s.Runtime.AttemptTimeout())
 	defer cancel()
-	_, errs := each(nodes, func(id string) (bool, error) {
+	_, errs := syncx.TryMap(nodes, func(id string) (bool, error) {
 		addr, known := s.Peers.Gossip.Addr(id)
 		if !known || s.Peers.Expelled(id) { // An expelled node cannot rejoin, so it must not block a repeated recovery.
 			return false, peer.ErrNoAddress

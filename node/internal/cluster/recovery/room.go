@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 	"github.com/oarlock/oarlock/node/internal/shard"
 	"github.com/oarlock/oarlock/node/internal/storage/disk"
@@ -62,7 +63,7 @@ func (s *Service) measureAll(ctx context.Context, v survey, steps []Step) (budge
 			shards[step.Source.Node] = append(shards[step.Source.Node], step.Shard)
 		}
 	}
-	results, errs := each(b.nodes, func(id string) (measurement, error) {
+	results, errs := syncx.TryMap(b.nodes, func(id string) (measurement, error) {
 		return ask[measurement](ctx, s, workTimeout, id, topicMeasure, measureRequest{Shards: shards[id]})
 	})
 	for i, id := range b.nodes {

@@ -149,17 +149,6 @@ func ask[A, Q any](ctx context.Context, s *Service, limit time.Duration, to, top
 	return answer, err
 }
 
-// each calls f for all items concurrently, and returns the results in order.
-func each[T, R any](items []T, f func(T) (R, error)) ([]R, []error) {
-	results, errs := make([]R, len(items)), make([]error, len(items))
-	var wg sync.WaitGroup
-	for i, item := range items {
-		wg.Go(func() { results[i], errs[i] = f(item) }) // Stops when f returns.
-	}
-	wg.Wait()
-	return results, errs
-}
-
 // set returns the distinct nodes in order.
 func set(nodes ...[]string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(nodes...))))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/raft"
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
@@ -129,8 +130,8 @@ func (s *Service) deleteObsolete(ctx context.Context) error {
 	for _, x := range s.Guess() {
 		delete(obsolete, x.Shard)
 	}
-	_, errs := each(slices.Collect(maps.Keys(obsolete)), func(id int) (struct{}, error) {
-		return struct{}{}, s.exclusively(ctx, id, func() error { return s.deleteIfReplicated(ctx, id, obsolete[id]) })
+	errs := syncx.Map(slices.Collect(maps.Keys(obsolete)), func(id int) error {
+		return s.exclusively(ctx, id, func() error { return s.deleteIfReplicated(ctx, id, obsolete[id]) })
 	})
 	return errors.Join(errs...)
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
@@ -41,7 +42,7 @@ func (s *Service) survey(ctx context.Context, nodes []string, q reportRequest) s
 	if len(q.Probe) > 0 {
 		limit *= 2
 	}
-	reports, errs := each(nodes, func(id string) (report, error) { return ask[report](ctx, s, limit, id, topicReport, q) })
+	reports, errs := syncx.TryMap(nodes, func(id string) (report, error) { return ask[report](ctx, s, limit, id, topicReport, q) })
 	v := survey{reports: map[string]report{}, failed: map[string]error{}, layouts: slices.Clone(q.Layouts)}
 	for i, id := range nodes {
 		if errs[i] != nil {

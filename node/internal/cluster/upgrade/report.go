@@ -5,11 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 )
 
@@ -56,12 +56,7 @@ func predatesTopics(err error) bool {
 func (s *Service) poll(ctx context.Context, nodes []string) reports {
 	ctx, cancel := context.WithTimeout(ctx, s.Runtime.Allow(time.Second))
 	defer cancel()
-	answers, errs := make([]report, len(nodes)), make([]error, len(nodes))
-	var wg sync.WaitGroup
-	for i, id := range nodes {
-		wg.Go(func() { answers[i], errs[i] = s.fetchReport(ctx, id) }) // Stops with the answer or with ctx.
-	}
-	wg.Wait()
+	answers, errs := syncx.TryMap(nodes, func(id string) (report, error) { return s.fetchReport(ctx, id) })
 	all := reports{}
 	for i, r := range answers {
 		if errs[i] == nil {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // Progress is node.VerifyProgress.
@@ -60,7 +62,7 @@ func (s *Service) Check(ctx context.Context, onProgress func(Progress)) (Report,
 	if err := s.store(ctx, c.report, c.verdict); err != nil {
 		c.report.Skipped = append(c.report.Skipped, fmt.Sprintf("the result may not be stored: %v", err))
 	}
-	eachJob(scrubs, func(j *remoteJob) {
+	syncx.Each(scrubs, func(_ int, j *remoteJob) {
 		_, _ = s.ask(ctx, j.node, question{Step: stepReload}) // Each node also reloads at its next tick.
 	})
 	s.log(c.report, time.Since(began))

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -41,15 +40,6 @@ func (j *remoteJob) fail(err error) {
 	}
 }
 
-// eachJob calls f for all jobs at once.
-func eachJob(jobs []*remoteJob, f func(*remoteJob)) {
-	var wg sync.WaitGroup
-	for _, j := range jobs {
-		wg.Go(func() { f(j) }) // Stops within the time limit of one question.
-	}
-	wg.Wait()
-}
-
 func (s *Service) ask(ctx context.Context, node string, q question) (a answer, err error) {
 	if !s.Peers.Alive(node) {
 		return a, errors.New("the node is down, or its disk is stalled")
@@ -70,7 +60,7 @@ func (s *Service) ask(ctx context.Context, node string, q question) (a answer, e
 
 // start starts the jobs. end frees them on their nodes, even if ctx has ended.
 func (c *check) start(ctx context.Context, jobs []*remoteJob) (end func()) {
-	eachJob(jobs, func(j *remoteJob) {
+	syncx.Each(jobs, func(_ int, j *remoteJob) {
 		a, err := c.ask(ctx, j.node, j.start)
 		j.answer, j.advancedAt = a, time.Now()
 		if err != nil {
@@ -78,7 +68,7 @@ func (c *check) start(ctx context.Context, jobs []*remoteJob) (end func()) {
 		}
 	})
 	return func() {
-		eachJob(jobs, func(j *remoteJob) {
+		syncx.Each(jobs, func(_ int, j *remoteJob) {
 			_, _ = c.ask(c.Runtime.Ctx, j.node, question{Step: stepEnd, Job: j.start.Job}) // Otherwise the job expires.
 		})
 	}
@@ -89,7 +79,7 @@ func (c *check) await(ctx context.Context, jobs []*remoteJob) {
 	before := c.progress.Bytes
 	for slices.ContainsFunc(jobs, (*remoteJob).running) {
 		c.onProgress(c.progress)
-		eachJob(jobs, func(j *remoteJob) {
+		syncx.Each(jobs, func(_ int, j *remoteJob) {
 			if j.running() {
 				c.pollRemote(ctx, j)
 			}

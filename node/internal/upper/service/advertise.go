@@ -8,7 +8,6 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -124,12 +123,7 @@ func (m machine) sourcesFor(ctx context.Context, lists []string) ([]net.IP, erro
 	ctx, cancel := context.WithTimeout(ctx, seedLookupTimeout)
 	defer cancel()
 	seeds := slices.DeleteFunc(settings.SeedAddresses(lists), isMalformed) // node.Open reports those at once.
-	sources, errs := make([][]net.IP, len(seeds)), make([]error, len(seeds))
-	var lookups sync.WaitGroup
-	for i, seed := range seeds {
-		lookups.Go(func() { sources[i], errs[i] = m.sourcesForSeed(ctx, seed) }) // Stops when ctx ends.
-	}
-	lookups.Wait()
+	sources, errs := syncx.TryMap(seeds, func(seed string) ([]net.IP, error) { return m.sourcesForSeed(ctx, seed) })
 	return slices.Concat(sources...), errors.Join(errs...)
 }
 

@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 )
 
@@ -90,12 +90,7 @@ func (m *Monitor) survey(ctx context.Context, q question, peers []string, enough
 	for size := sampleSize; len(peers) > 0; size = min(2*size, maxBatch) {
 		batch := peers[:min(size, len(peers))]
 		peers = peers[len(batch):]
-		answers, errs := make([][]report, len(batch)), make([]error, len(batch))
-		var asking sync.WaitGroup
-		for i, id := range batch {
-			asking.Go(func() { answers[i], errs[i] = m.ask(ctx, id, q) }) // Stops at its timeout.
-		}
-		asking.Wait()
+		answers, errs := syncx.TryMap(batch, func(id string) ([]report, error) { return m.ask(ctx, id, q) })
 		for i, id := range batch {
 			s.add(id, answers[i], errs[i])
 		}
