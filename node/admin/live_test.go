@@ -47,6 +47,22 @@ func TestClient_Put_LiveError(t *testing.T) {
 	})
 }
 
+// The dashboard explains raised timeouts in plain words, while the JSON field has the cause's name.
+func TestDashboard_RaisedTimeouts(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		s := serve(t, c.Node(0), tokens())
+		for i := range c.Len() {
+			c.Disk(i).Slow(250 * time.Millisecond)
+		}
+		c.Await("raised timeouts", func() bool {
+			_, _ = c.Node(0).Shard("k").Put(t.Context(), "k", nil, nil) // Only a sync shows the delay.
+			return c.Node(0).Status().Failover.Cause == "slow_disk"
+		})
+		s.want("GET ui/overview", "", 200, "timeouts are raised because of slow disks")
+		s.want("GET v1/status", "", 200, `"slow_disk"`)
+	})
+}
+
 // The dashboard counts the system shard apart, while the JSON field includes it.
 func TestDashboard_OwnedShards(t *testing.T) {
 	harness.Run(t, 1, &nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {

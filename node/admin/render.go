@@ -16,6 +16,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 //go:embed ui
@@ -126,7 +128,7 @@ func invisible(r rune) bool { return r != '\n' && r != '\t' && unprintable(r) }
 func parseTemplates() map[string]*template.Template {
 	layout := template.Must(template.New("layout.html").Funcs(template.FuncMap{
 		"link": link, "count": count, "number": number, "ranges": Ranges, "shards": describeShards,
-		"age": age, "utc": utc, "join": strings.Join, "owned": ownedUserShards,
+		"age": age, "utc": utc, "join": strings.Join, "owned": ownedUserShards, "delayCause": base.DescribeDelayCause,
 		"lacksHolders": func(s TaskSet) bool { return s.Held+s.Paused < s.Tasks },
 		"ofCron":       func(job Text) bool { return strings.HasPrefix(string(job), cronPrefix) },
 	}).ParseFS(files, "ui/layout.html", "ui/parts.html"))

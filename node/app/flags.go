@@ -8,12 +8,12 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/pflag"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/upper/service"
 	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
@@ -96,7 +96,7 @@ func (f *flags) applyDev(s *service.Service) (cleanUp func(), err error) {
 
 // explainDev replaces the node's complaint about the one replica that applyDev has asked for.
 func (f *flags) explainDev(err error, dir string) error {
-	if err == nil || !strings.Contains(err.Error(), "--replicas = 1: the cluster was bootstrapped") {
+	if !errors.Is(err, base.ErrOtherReplicas) {
 		return err
 	}
 	return f.Fatal(fmt.Errorf("--dev runs a cluster of one node, but %s belongs to a cluster with several replicas: "+

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"os"
 	"slices"
 
@@ -9,6 +8,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 const maxStatusMembers = 15
@@ -120,10 +120,7 @@ func failoverNote(cause string) safe {
 	if cause == "" {
 		return ""
 	}
-	reasons := map[string]string{
-		"busy": "busy processes", "pauses": "pauses of processes", "slow_disk": "slow disks", "network": "a slow network",
-	}
-	return text(" (longer than usual because of %v)", cmp.Or(reasons[cause], cause))
+	return text(" (longer than usual because of %v)", base.DescribeDelayCause(cause))
 }
 
 // pendingNames returns the names of the nodes that a pending bootstrap needs.

@@ -144,7 +144,7 @@ func (w *worker) startCallback(t *task, part *Partition) {
 	}
 	ctx := t.ctx
 	if t.set != nil {
-		ctx = base.InCallback(ctx, fmt.Sprintf("the callback of pool %q for partition %d", w.name, part.id.index))
+		ctx = base.InCallback(ctx, func() string { return fmt.Sprintf("the callback of pool %q for partition %d", w.name, part.id.index) })
 	}
 	t.callbacks.Go(func() { // Stops when the callback returns. The partition's slot waits for that.
 		defer part.leave()

@@ -92,7 +92,8 @@ func (m *mirror) newHolder(ctx context.Context, sc scope) (*holder, error) {
 	if err := m.catchUp(ctx); err != nil {
 		return nil, err
 	}
-	values := base.InCallback(base.InForeground(context.WithoutCancel(ctx)), fmt.Sprintf("a task of set %q", m.runner.name))
+	describe := func() string { return fmt.Sprintf("a task of set %q", m.runner.name) }
+	values := base.InCallback(base.InForeground(context.WithoutCancel(ctx)), describe)
 	h := &holder{scope: sc, runner: m.runner, mirror: m, values: values, supervisors: map[string]*supervisor{}}
 	return h, m.runner.placer.initHolder(ctx, h)
 }

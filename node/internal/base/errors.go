@@ -47,6 +47,9 @@ func (e *markedError) Unwrap() []error { return []error{e.error, e.class} }
 // ErrInvalidDir is ErrInvalid for a data directory whose content is damaged or incomplete.
 var ErrInvalidDir = Mark(ErrInvalid, ErrDirUnusable)
 
+// ErrOtherReplicas is ErrInvalid for a Config.Replicas that contradicts the cluster's bootstrap plan.
+var ErrOtherReplicas = fmt.Errorf("%w", ErrInvalid)
+
 // ErrNoSession means that the operation's session has ended and no earlier attempt was applied.
 var ErrNoSession = errors.New("session has ended")
 

@@ -2,7 +2,6 @@ package bridge
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -48,5 +47,5 @@ func StopTimeout(ctx context.Context) time.Duration {
 // EndedByStop reports whether err only says that the node's stop has ended a call such as RunOnce or Lead.
 // The context of the work that made the call may end a moment later.
 func EndedByStop(n Node, err error) bool {
-	return Stopping(n) && (errors.Is(err, base.ErrHandedOver) || errors.Is(err, base.ErrClosed))
+	return Stopping(n) && base.IsStopError(err)
 }

@@ -185,14 +185,14 @@ func firstLayout(s, shards, replicas, nodes int) []int {
 // CheckConfig returns an error for each setting that contradicts the cluster's bootstrap plan.
 func CheckConfig(c base.Config, p *wire.Plan) error {
 	var errs []error
-	check := func(name string, ours int, theirs uint32, advice string) {
+	check := func(kind error, name string, ours int, theirs uint32, advice string) {
 		if ours != 0 && ours != int(theirs) {
-			errs = append(errs, fmt.Errorf("%w: Config.%s = %d: the cluster was bootstrapped with %d: use that value, or zero%s", base.ErrInvalid, name, ours, theirs, advice))
+			errs = append(errs, fmt.Errorf("%w: Config.%s = %d: the cluster was bootstrapped with %d: use that value, or zero%s", kind, name, ours, theirs, advice))
 		}
 	}
-	check("Shards", c.Shards, p.GetShards(), "")
+	check(base.ErrInvalid, "Shards", c.Shards, p.GetShards(), "")
 	if p.ChangedReplicas() == 0 {
-		check("Replicas", c.Replicas, p.GetReplicas(), ", until this node has seen a change by SetReplicas or `oarlock set-replicas`")
+		check(base.ErrOtherReplicas, "Replicas", c.Replicas, p.GetReplicas(), ", until this node has seen a change by SetReplicas or `oarlock set-replicas`")
 	}
 	return errors.Join(errs...)
 }

@@ -85,9 +85,10 @@ func (reg *Registry) AddHandler() (remove func()) {
 
 // Room reports whether any Own call is running, and returns the smallest number of free slots among
 // the calls. A result of -1 means no limit.
-func (reg *Registry) Room() (runs bool, room int) {
+func (reg *Registry) Room() (runs bool, room int) { return reg.roomIn(reg.all()) }
+
+func (reg *Registry) roomIn(calls []*worker) (runs bool, room int) {
 	room = -1
-	calls := reg.all()
 	for _, w := range calls {
 		if n, limited := w.freeSlots(); limited && (room < 0 || n < room) {
 			room = n
@@ -136,8 +137,9 @@ func (reg *Registry) Advertise() {
 	if reg.rt.Ctx.Err() != nil {
 		return
 	}
-	runs, room := reg.Room()
-	steady := reg.isSteadyWorker()
+	calls := reg.all()
+	runs, room := reg.roomIn(calls)
+	steady := slices.ContainsFunc(calls, reg.isSteady)
 	if r := reg.peers.Gossip.Self(); r.Runs == runs && r.Room == room && r.SteadyWorker == steady {
 		return
 	}

@@ -26,10 +26,8 @@ func (reg *Registry) Unattended(o *shard.Ownership) bool {
 	return reg.isLongAgo(reg.lastEnded)
 }
 
-// isSteadyWorker reports whether a call of the program has run for patience.
-func (reg *Registry) isSteadyWorker() bool {
-	return slices.ContainsFunc(reg.programCalls(), func(w *worker) bool { return reg.isLongAgo(w.began) })
-}
+// isSteady reports whether w is a call of the program that has run for patience.
+func (reg *Registry) isSteady(w *worker) bool { return w.belongsToProgram() && reg.isLongAgo(w.began) }
 
 func (reg *Registry) programCalls() []*worker {
 	return slices.DeleteFunc(reg.all(), func(w *worker) bool { return !w.belongsToProgram() })

@@ -3,7 +3,6 @@ package worker
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -239,7 +238,9 @@ func (w *worker) runOnce(o *shard.Ownership) error {
 	ctx, cancel := context.WithCancel(w.ctx)
 	defer cancel()
 	if w.belongsToProgram() {
-		ctx = base.InCallback(ctx, fmt.Sprintf("the callback of %s for shard %d", base.DescribeOwn(w.name), o.Local().ID))
+		ctx = base.InCallback(ctx, func() string {
+			return fmt.Sprintf("the callback of %s for shard %d", base.DescribeOwn(w.name), o.Local().ID)
+		})
 	}
 	ctx = o.Hold.Context(ctx)
 	err := w.fn(ctx, o)
@@ -247,8 +248,7 @@ func (w *worker) runOnce(o *shard.Ownership) error {
 		return nil
 	}
 	// A node that stops ends calls such as RunOnce and Lead before it hands its shards over.
-	endedByStop := errors.Is(err, base.ErrHandedOver) || errors.Is(err, base.ErrClosed)
-	if endedByStop && w.peers.Gossip.Self().Leaves {
+	if base.IsStopError(err) && w.peers.Gossip.Self().Leaves {
 		return err
 	}
 	log := w.rt.Log

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
 
@@ -47,8 +48,11 @@ func (s *Service) Run(ctx context.Context) error {
 	i, err := Open(ctx, s.Config, Options{
 		Admin: web.admin, Metrics: s.Metrics, ShutdownTimeout: o.ShutdownTimeout, ShutdownDelay: s.ShutdownDelay,
 	})
+	if isPermanent(err) {
+		return o.Fatal(base.Mark(o.Explain(err), err))
+	}
 	if err != nil {
-		return o.fatalIf(isPermanent(err), o.Explain(err))
+		return o.Explain(err)
 	}
 	i.StopWith(ctx)
 	stopAdmin := web.serve(i)
