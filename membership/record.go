@@ -138,6 +138,9 @@ type Record struct {
 	// SteadyWorker means that a call of Own by the program has run for a minute. Unlike Runs, it ignores
 	// the library's calls and handlers. Peers do not see this field either if the others fill the record.
 	SteadyWorker bool
+	// KeepsSuccessors means that the node's planner keeps the replicas that spread a worker's shards over
+	// several successors. Releases up to 0.8.0 leave it false, and so does a record without room for it.
+	KeepsSuccessors bool
 }
 
 // A Member is a node's record together with this node's view of its state.

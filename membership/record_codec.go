@@ -73,8 +73,9 @@ func encodeRecord(rec versionedRecord) ([]byte, error) {
 		Waiting:      rec.Waiting,
 		Release:      rec.Release,
 
-		DrainAbandoned: rec.DrainAbandoned,
-		SteadyWorker:   rec.SteadyWorker,
+		DrainAbandoned:  rec.DrainAbandoned,
+		SteadyWorker:    rec.SteadyWorker,
+		KeepsSuccessors: rec.KeepsSuccessors,
 	}
 	if rec.Cluster != "" {
 		u, _ := parseUUID(rec.Cluster) // validated above
@@ -85,6 +86,9 @@ func encodeRecord(rec versionedRecord) ([]byte, error) {
 	}
 	if rec.leaving {
 		m.Phase = memberpb.Phase_PHASE_LEAVING
+	}
+	if proto.Size(m) > MaxRecord { // Every node with replicas sets this field, so it must displace no other.
+		m.KeepsSuccessors = false
 	}
 	if proto.Size(m) > MaxRecord {
 		m.Release = ""
@@ -163,8 +167,9 @@ func decodeRecord(b []byte) (versionedRecord, error) {
 			Waiting:      m.GetWaiting(),
 			Release:      m.GetRelease(),
 
-			DrainAbandoned: m.GetDrainAbandoned(),
-			SteadyWorker:   m.GetSteadyWorker(),
+			DrainAbandoned:  m.GetDrainAbandoned(),
+			SteadyWorker:    m.GetSteadyWorker(),
+			KeepsSuccessors: m.GetKeepsSuccessors(),
 		},
 		revision: m.GetRevision(),
 		leaving:  m.GetPhase() == memberpb.Phase_PHASE_LEAVING,

@@ -120,6 +120,8 @@ func (n *Node) openGossip(probeTimeout time.Duration) (err error) {
 		Ephemeral:   n.cfg.Ephemeral || n.diskless(),
 		Weight:      uint32(n.cfg.Weight),
 		Security:    n.cfg.security().Phase(),
+
+		KeepsSuccessors: !n.cfg.NoReplicas,
 	}
 	if n.dir.State().Founded {
 		self.Cluster = n.dir.State().Plan.GetCluster()

@@ -108,18 +108,19 @@ type Record struct {
 	// last 8 bytes that a record of the largest allowed tags has to spare.
 	Security []byte `protobuf:"bytes,26,opt,name=security,proto3" json:"security,omitempty"`
 	// The fields below are advice. They are left out of a record that has no room for them.
-	Unfit          uint32 `protobuf:"varint,27,opt,name=unfit,proto3" json:"unfit,omitempty"`                                         // why the node is unfit for work; none: it is fit
-	HasProblems    bool   `protobuf:"varint,28,opt,name=has_problems,json=hasProblems,proto3" json:"has_problems,omitempty"`          // the node has problems to report
-	Delay          uint32 `protobuf:"varint,29,opt,name=delay,proto3" json:"delay,omitempty"`                                         // how slow the node is, and why; none: it is not slow
-	QuorumDelay    uint32 `protobuf:"varint,30,opt,name=quorum_delay,json=quorumDelay,proto3" json:"quorum_delay,omitempty"`          // the delay that its timeouts allow for; none: they are not raised
-	HasWarnings    bool   `protobuf:"varint,31,opt,name=has_warnings,json=hasWarnings,proto3" json:"has_warnings,omitempty"`          // the node has warnings to report
-	FitForShards   bool   `protobuf:"varint,32,opt,name=fit_for_shards,json=fitForShards,proto3" json:"fit_for_shards,omitempty"`     // with unfit: the reason does not concern shards
-	Waiting        bool   `protobuf:"varint,33,opt,name=waiting,proto3" json:"waiting,omitempty"`                                     // its readiness probe has failed, and has never passed
-	Release        string `protobuf:"bytes,34,opt,name=release,proto3" json:"release,omitempty"`                                      // the name of the program's release; the first field to be left out
-	DrainAbandoned bool   `protobuf:"varint,35,opt,name=drain_abandoned,json=drainAbandoned,proto3" json:"drain_abandoned,omitempty"` // with drains: nobody waits for the drain, and it makes no progress
-	SteadyWorker   bool   `protobuf:"varint,36,opt,name=steady_worker,json=steadyWorker,proto3" json:"steady_worker,omitempty"`       // a call of Own by the program has run for a minute
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	Unfit           uint32 `protobuf:"varint,27,opt,name=unfit,proto3" json:"unfit,omitempty"`                                            // why the node is unfit for work; none: it is fit
+	HasProblems     bool   `protobuf:"varint,28,opt,name=has_problems,json=hasProblems,proto3" json:"has_problems,omitempty"`             // the node has problems to report
+	Delay           uint32 `protobuf:"varint,29,opt,name=delay,proto3" json:"delay,omitempty"`                                            // how slow the node is, and why; none: it is not slow
+	QuorumDelay     uint32 `protobuf:"varint,30,opt,name=quorum_delay,json=quorumDelay,proto3" json:"quorum_delay,omitempty"`             // the delay that its timeouts allow for; none: they are not raised
+	HasWarnings     bool   `protobuf:"varint,31,opt,name=has_warnings,json=hasWarnings,proto3" json:"has_warnings,omitempty"`             // the node has warnings to report
+	FitForShards    bool   `protobuf:"varint,32,opt,name=fit_for_shards,json=fitForShards,proto3" json:"fit_for_shards,omitempty"`        // with unfit: the reason does not concern shards
+	Waiting         bool   `protobuf:"varint,33,opt,name=waiting,proto3" json:"waiting,omitempty"`                                        // its readiness probe has failed, and has never passed
+	Release         string `protobuf:"bytes,34,opt,name=release,proto3" json:"release,omitempty"`                                         // the name of the program's release; left out early
+	DrainAbandoned  bool   `protobuf:"varint,35,opt,name=drain_abandoned,json=drainAbandoned,proto3" json:"drain_abandoned,omitempty"`    // with drains: nobody waits for the drain, and it makes no progress
+	SteadyWorker    bool   `protobuf:"varint,36,opt,name=steady_worker,json=steadyWorker,proto3" json:"steady_worker,omitempty"`          // a call of Own by the program has run for a minute
+	KeepsSuccessors bool   `protobuf:"varint,37,opt,name=keeps_successors,json=keepsSuccessors,proto3" json:"keeps_successors,omitempty"` // its planner keeps the replicas that spread successors; the first field to be left out
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Record) Reset() {
@@ -404,11 +405,18 @@ func (x *Record) GetSteadyWorker() bool {
 	return false
 }
 
+func (x *Record) GetKeepsSuccessors() bool {
+	if x != nil {
+		return x.KeepsSuccessors
+	}
+	return false
+}
+
 var File_membership_memberpb_record_proto protoreflect.FileDescriptor
 
 const file_membership_memberpb_record_proto_rawDesc = "" +
 	"\n" +
-	" membership/memberpb/record.proto\x12\x15oarlock.membership.v1\"\xd8\b\n" +
+	" membership/memberpb/record.proto\x12\x15oarlock.membership.v1\"\x83\t\n" +
 	"\x06Record\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x12\n" +
@@ -449,7 +457,8 @@ const file_membership_memberpb_record_proto_rawDesc = "" +
 	"\awaiting\x18! \x01(\bR\awaiting\x12\x18\n" +
 	"\arelease\x18\" \x01(\tR\arelease\x12'\n" +
 	"\x0fdrain_abandoned\x18# \x01(\bR\x0edrainAbandoned\x12#\n" +
-	"\rsteady_worker\x18$ \x01(\bR\fsteadyWorker\x1a7\n" +
+	"\rsteady_worker\x18$ \x01(\bR\fsteadyWorker\x12)\n" +
+	"\x10keeps_successors\x18% \x01(\bR\x0fkeepsSuccessors\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
