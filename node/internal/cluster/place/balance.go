@@ -159,7 +159,8 @@ func (p *plan) relief(from int, zones [][]int) (shard, to int) {
 				if !p.relieves(from, n) || to >= 0 && p.byLoad(n, to) > 0 {
 					break
 				}
-				if !p.free(nodes, n) || p.isSlow(s, n) || p.losesWorker(s, from, n) {
+				accepts := p.free(nodes, n) && !p.isSlow(s, n)
+				if !accepts || p.losesWorker(s, from, n) || p.crowdsPair(s, from, n) {
 					continue
 				}
 				if to < 0 || p.byLoad(n, to) < 0 || p.suits(from, s, n, shard, to) {

@@ -14,7 +14,7 @@
 //     for longer than a restart.
 //  5. Two replicas share a zone.
 //  6. The shard has a replica on an idle node, and fewer than two on workers.
-//  7. A node has clearly more replicas than another.
+//  7. A node has clearly more replicas than another, and a move would not undo the fix of problem 10.
 //  8. An idle node comes before a worker.
 //  9. A node is the preferred owner of too many or too few shards, not counting the system shard.
 //  10. Too many shards of one owner have the same successor.

@@ -4,14 +4,13 @@ import "slices"
 
 // exchangeSuccessors relieves one worker that would inherit more than half of an equal worker's shards
 // in any order. Beside idle nodes, most shards have only two workers, so another successor needs a copy.
-// Workers exchange replicas if the zones and the load allow that. If each zone has only one worker, the
-// shard gets the third worker instead, and spreadLoad then gives the old successor's replica to an idle node.
+// Workers exchange replicas if the zones and the load allow that.
 func (p *plan) exchangeSuccessors() {
-	if !p.mixed || !p.atRest() || !p.workersAreEqual() {
+	if p.pairLimit == 0 || !p.atRest() {
 		return
 	}
 	for s := 1; s < len(p.shards) && len(p.moves) == 0; s++ {
-		if p.workers(p.shards[s].nodes) != wantedWorkers || p.room(p.succession(s)) >= 0 {
+		if !p.overloadsSuccessor(s) {
 			continue
 		}
 		for _, h := range p.hops(s) {
@@ -19,31 +18,25 @@ func (p *plan) exchangeSuccessors() {
 			nodes[1] = h.to
 			p.move(h.shard, nodes, "balance: successors")
 		}
-		if p.paired && len(p.moves) == 0 {
+	}
+}
+
+// addThirdWorkers relieves the successors that no exchange can relieve, at the cost of the balance of load.
+// Each move takes a shard from a pair that is above its limit, and crowdsPair prevents the way back.
+func (p *plan) addThirdWorkers() {
+	if p.pairLimit == 0 || !p.atRest() {
+		return
+	}
+	for s := 1; s < len(p.shards) && p.left > 0; s++ {
+		if p.overloadsSuccessor(s) && p.pairs[p.pairOf(p.shards[s].nodes)] > p.pairLimit {
 			p.addWorker(s)
 		}
 	}
 }
 
-// pairsWorkersWithIdleNodes reports whether there are three zones and three replicas, and each zone has idle
-// nodes and one of three equal workers. No replica can then move between workers. In other clusters, a third
-// worker would conflict with the balance of load, and replicas could move back and forth.
-func (p *plan) pairsWorkersWithIdleNodes() bool {
-	workers, idle := map[int]int{}, map[int]bool{} // by zone
-	for _, n := range p.nodes {
-		if n.works() {
-			workers[n.zone]++
-		} else if !n.lost() {
-			idle[n.zone] = true
-		}
-	}
-	for zone := range idle {
-		if zone == 0 || workers[zone] != 1 {
-			return false
-		}
-	}
-	threeZones := len(idle) == 3 && len(workers) == 3
-	return threeZones && p.replicas == 3 && p.workersAreEqual()
+// overloadsSuccessor reports whether shard s has only one possible successor, which inherits too much.
+func (p *plan) overloadsSuccessor(s int) bool {
+	return p.workers(p.shards[s].nodes) == wantedWorkers && p.room(p.succession(s)) < 0
 }
 
 // room returns how many more shards a successor may get until it has half of the owner's, rounded up. It
@@ -94,5 +87,5 @@ func (p *plan) mayPass(s, from, to int) bool {
 		return false
 	}
 	accepts := p.free(nodes, to) && !p.isSlow(s, to) && p.keepsZones(nodes, from, x.zone)
-	return accepts && p.room(succession{nodes[0], to}) > 0
+	return accepts && !p.crowdsPair(s, from, to) && p.room(succession{nodes[0], to}) > 0
 }

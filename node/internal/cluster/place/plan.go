@@ -28,9 +28,11 @@ type plan struct {
 	undecided []string // those of Input.Undecided that settled does not count
 
 	mixed       bool // there are both workers and idle nodes
-	paired      bool // see pairsWorkersWithIdleNodes
 	ownerWeight int  // total weight of the nodes among which ownerships are divided
 	ownerships  int  // shards that are divided among those nodes
+
+	pairs     map[pair]int // user shards whose only workers are the pair
+	pairLimit int          // see limitPairs; 0 if there is no limit
 }
 
 type node struct {
@@ -73,7 +75,7 @@ func newPlan(in Input) *plan {
 	})
 	p.system = p.systemGoal()
 	p.findWorkers()
-	p.paired = p.pairsWorkersWithIdleNodes()
+	p.limitPairs()
 	total := 0
 	for _, s := range in.Shards {
 		total += len(s.Nodes)
@@ -196,6 +198,9 @@ func (p *plan) count(s int, nodes []int, by int) {
 	shared := p.shared(s, nodes)
 	if shared {
 		p.ownerships += by
+	}
+	if s > 0 && p.pairLimit > 0 && p.workers(nodes) == wantedWorkers {
+		p.pairs[p.pairOf(nodes)] += by
 	}
 	for i, n := range nodes {
 		p.nodes[n].load += by

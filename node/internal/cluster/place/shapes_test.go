@@ -129,14 +129,33 @@ func (c *shape) checkZones() error {
 	return nil
 }
 
-// checkSuccessors checks the bound on inheritance among equal workers. Beside idle nodes, the zones or the
-// load may leave a shard with only one possible successor, unless each of three zones has one worker.
+// checkSuccessors checks the bound on inheritance among equal workers. It exempts a shard for which the
+// zones allow no other successor, because the spread over zones takes precedence.
 func (c *shape) checkSuccessors() error {
 	if c.weighted || c.farZone {
 		return nil
 	}
-	paired := newPlan(c.Input).paired
-	return c.checkInheritance(func(s Shard) bool { return paired || slices.ContainsFunc(s.Nodes[2:], c.isWorker) })
+	return c.checkInheritance(c.zonesAllowAnotherSuccessor)
+}
+
+// zonesAllowAnotherSuccessor reports whether a shard has a third worker, or could get one in place of any
+// replica but the owner's without a worse spread over zones.
+func (c *shape) zonesAllowAnotherSuccessor(s Shard) bool {
+	inZone := map[string]int{}
+	for _, id := range s.Nodes {
+		inZone[c.node(id).Zone]++
+	}
+	for _, n := range c.Nodes {
+		if n.Idle || slices.Contains(s.Nodes[:2], n.ID) {
+			continue
+		}
+		for _, id := range s.Nodes[1:] {
+			if zone := c.node(id).Zone; zone == n.Zone || inZone[n.Zone] < inZone[zone] {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // wantQuietRestarts checks that a short restart of any node moves nothing. With unequal weights, the absence

@@ -26,17 +26,6 @@ func (p *plan) findWorkers() {
 	}
 }
 
-// workersAreEqual reports whether all workers have the same weight.
-func (p *plan) workersAreEqual() bool {
-	weights := map[int]bool{}
-	for _, n := range p.nodes {
-		if n.works() {
-			weights[n.Weight] = true
-		}
-	}
-	return len(weights) == 1
-}
-
 // provenWorker reports whether n is a worker that is neither new nor unfit.
 func (n *node) provenWorker() bool { return !n.Idle && !n.New && !n.Unfit }
 
@@ -57,17 +46,9 @@ func (p *plan) workers(nodes []int) (sum int) {
 // never counts. Beside idle nodes, only the shards that a worker can work on count.
 func (p *plan) shared(s int, nodes []int) bool { return s > 0 && (!p.mixed || p.workers(nodes) > 0) }
 
-// losesWorker reports whether moving a replica of shard s would leave the shard too few workers, or undo
-// the third worker's relief of a successor.
+// losesWorker reports whether moving a replica of shard s would leave the shard too few workers.
 func (p *plan) losesWorker(s, from, to int) bool {
-	if s == 0 || !p.nodes[to].Idle || p.nodes[from].Idle {
-		return false
-	}
-	nodes := p.shards[s].nodes
-	if p.workers(nodes) <= wantedWorkers {
-		return true
-	}
-	return p.paired && (from == nodes[0] || p.room(succession{nodes[0], without(nodes, from)[1]}) <= 0)
+	return s > 0 && p.nodes[to].Idle && !p.nodes[from].Idle && p.workers(p.shards[s].nodes) <= wantedWorkers
 }
 
 // replaceAbsentWorkers gives a worker to each shard whose workers have all been away for longer than a

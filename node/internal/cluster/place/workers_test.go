@@ -110,27 +110,43 @@ func TestNext_SuccessorsBesideIdleNodes(t *testing.T) {
 	}
 }
 
-// The bound on inheritance holds if each of three zones has one worker beside idle nodes. Every shard ends
-// with two workers, so the planner of release 0.8.0 finds no replica to move to an idle node.
-func TestNext_OneWorkerInEachZone(t *testing.T) {
-	for nodes := 6; nodes <= 12; nodes++ {
-		for shards := 4; shards <= 64; shards++ {
-			c := newSpread(nodes, 3, shards+1)
-			c.Together = 4
-			for i := range c.Nodes {
-				c.Nodes[i].Idle = i >= 3
-			}
-			c.settle(t)
-			if err := c.checkInheritance(func(Shard) bool { return true }); err != nil {
-				t.Errorf("%d nodes, %d shards: %v", nodes, shards, err)
-			}
-			for _, s := range c.Shards[1:] {
-				if slices.Contains([]string{"n0", "n1", "n2"}, s.Nodes[2]) {
-					t.Errorf("%d nodes, %d shards: got the layout %v, want two workers", nodes, shards, s.Nodes)
+// The bound on inheritance holds for three workers beside idle nodes, even where that makes the load uneven.
+func TestNext_ThirdWorker(t *testing.T) {
+	for _, zones := range []int{1, 3} {
+		for nodes := 4; nodes <= 12; nodes++ {
+			for shards := 4; shards <= 64; shards++ {
+				c := newThreeWorkers(nodes, zones, shards)
+				c.settle(t)
+				if err := c.checkInheritance(func(Shard) bool { return true }); err != nil {
+					t.Errorf("%d zones, %d nodes, %d shards: %v", zones, nodes, shards, err)
 				}
 			}
 		}
 	}
+}
+
+// No shard gets a third worker while an older planner could move that replica back.
+func TestNext_ThirdWorkerAwaitsUpgrade(t *testing.T) {
+	c := newThreeWorkers(4, 3, 16)
+	c.OlderPlanners = true
+	c.settle(t)
+	if c.checkInheritance(func(Shard) bool { return true }) == nil {
+		t.Error("got even successors beside an older planner, want an even load")
+	}
+	c.OlderPlanners = false
+	if w := c.settle(t); w.replicas == 0 || w.firsts > 0 {
+		t.Errorf("got %+v after the upgrade, want copies and no other owner", w)
+	}
+}
+
+// newThreeWorkers returns a cluster in which only the first three nodes are workers.
+func newThreeWorkers(nodes, zones, shards int) *cluster {
+	c := newSpread(nodes, zones, shards+1)
+	c.Together = 4
+	for i := range c.Nodes {
+		c.Nodes[i].Idle = i >= 3
+	}
+	return c
 }
 
 // checkInheritance checks that no successor of the selected shards inherits more than half of their owner's

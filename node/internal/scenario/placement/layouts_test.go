@@ -10,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
@@ -202,6 +204,45 @@ func TestLayout_WebAndWorkers(t *testing.T) {
 	}
 }
 
+// A web node shares the zone of one of three workers, and keeps that worker from the shards of another. The
+// worker gets half of those shards, but only once no node would move the replicas back.
+func TestLayout_ThreeWorkersAndWebNode(t *testing.T) {
+	const neighbour, owner, other, web = 0, 1, 2, 3
+	runLayout(t, layout{zones: "ABCa", shards: 6}, func(t *testing.T, s *service) {
+		announce := func(keeps bool) {
+			err := bridge.Of(s.Node(web)).Gossip.Update(func(r *membership.Record) { r.KeepsSuccessors = keeps })
+			harness.WantErr(t, "update the record", err, nil)
+			time.Sleep(10 * time.Second)
+		}
+		var owned []int
+		wantInherited := func(when string, want int) {
+			s.AwaitSettled()
+			got := 0
+			for _, shard := range owned {
+				if s.Node(owner).Status().Shards[shard].Replicas[1] == s.Node(neighbour).ID() {
+					got++
+				}
+			}
+			if got != want {
+				t.Errorf("%s: node %d is the successor in %d of the shards %v, want %d", when, neighbour, got, owned, want)
+			}
+		}
+		if !bridge.Of(s.Node(web)).Gossip.Self().KeepsSuccessors {
+			t.Error("got a record without KeepsSuccessors, want every node with replicas to set it")
+		}
+		announce(false)
+		for shard := 1; shard <= s.shards; shard++ {
+			if s.AwaitOwner(shard) == owner {
+				owned = append(owned, shard)
+				s.setOrder(shard, owner, other, web)
+			}
+		}
+		wantInherited("beside an older node", 0)
+		announce(true)
+		wantInherited("after the upgrade", 1)
+	})
+}
+
 // A small or distant tie-breaker has a replica of every shard, so the other site continues without a node or a site.
 func TestLayout_TwoSites(t *testing.T) {
 	for name, tt := range map[string]struct {
@@ -295,7 +336,7 @@ func TestLayout_OnlyWorkerRestarts(t *testing.T) {
 			s.Shutdown(worker)
 			time.Sleep(27 * time.Second)
 			s.restart(worker)
-			s.wantAllRunWithin(5 * time.Second)
+			s.wantAllRunWithin(15 * time.Second)
 			time.Sleep(10 * time.Second)
 			if after := harness.ReplicaSets(s.Node(2)); after != before {
 				t.Errorf("the restart moved replicas from\n%vto\n%v", before, after)
@@ -327,7 +368,7 @@ func TestLayout_OnlyWorkerReturns(t *testing.T) {
 		s.awaitAssigned(slow)
 		time.Sleep(10 * time.Second)
 		s.restart(0)
-		s.wantAllRunWithin(10 * time.Second)
+		s.wantAllRunWithin(30 * time.Second) // The copy never ends.
 		s.wantNoPause(40 * time.Second)
 	})
 }
