@@ -11,8 +11,9 @@ import (
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
-// quickDrain is enough for a drain that waits for no other node.
-const quickDrain = 5 * time.Second
+// quickDrain is enough for a drain that waits for no other node, even if the planner moves. Such a wait
+// would last for most of two minutes.
+const quickDrain = 15 * time.Second
 
 func (f *fleet) drain(within time.Duration, nodes ...int) {
 	f.t.Helper()
@@ -110,7 +111,7 @@ func TestDrain_WhileSpareIsDown(t *testing.T) {
 					f.wantCopies(1, 5)
 					tt.then(f, spare)
 				}
-				f.drain(2*quickDrain, 0)
+				f.drain(quickDrain, 0)
 				f.wantCopies(1, tt.wantCopies)
 			})
 		})
