@@ -7,14 +7,14 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// A busy node announces its commits with the first entries that it sends after minCommitDelay, or
+// A busy shard announces its commits with the first entries that it sends after minCommitDelay, or
 // alone after maxCommitDelay.
 const (
 	minCommitDelay = 14 * time.Millisecond
 	maxCommitDelay = 20 * time.Millisecond
 )
 
-// lateCommits holds the messages with which a busy node's leaders only announce commits. That saves
+// lateCommits holds the messages with which the leaders of busy shards only announce commits. That saves
 // half of the messages, and lets followers apply several entries at a time. No write waits for a
 // follower to apply it.
 type lateCommits struct {

@@ -99,9 +99,9 @@ type Config struct {
 	// connection, as in the releases before format 3.
 	Attendance Attendance
 	Logger     hclog.Logger // nil: silent
-	// Busy, if set, reports whether the node has so many writes that followers should learn of commits
-	// only at intervals.
-	Busy func() bool
+	// Busy, if set, reports whether a shard's followers should learn of commits only at intervals, to
+	// save messages. It must not block.
+	Busy func(shard uint64) bool
 	// Slack, if set, returns the time to add to the timeouts of dials and silent connections.
 	Slack func() time.Duration
 }

@@ -130,3 +130,38 @@ func TestContendedLock_OthersDoNotWait(t *testing.T) {
 		}
 	})
 }
+
+// Followers learn late of entries that only hand a lock over, which saves messages. The delay is short,
+// and does not apply to a write, for which watches may be waiting.
+func TestContendedLock_FollowersLearnLate(t *testing.T) {
+	runWithDelays(t, func(t *testing.T, c *nodetest.Cluster, _ time.Duration) {
+		owner := c.Node(c.AwaitOwner(1))
+		followerLagsAfter := func(wait time.Duration) bool {
+			goal, _ := harness.Inspect(owner).Applied(1)
+			time.Sleep(wait)
+			for i := range c.Len() {
+				if applied, _ := harness.Inspect(c.Node(i)).Applied(1); applied < goal {
+					return true
+				}
+			}
+			return false
+		}
+		const oneMessage, longestDelay = time.Millisecond, 20 * time.Millisecond
+		load, lagged := lockLoad{clients: 4}, false
+		for range 5 { // A heartbeat may announce the commit in some rounds.
+			load.run(t, c, 30)
+			lagged = followerLagsAfter(oneMessage) || lagged
+			if followerLagsAfter(longestDelay) {
+				t.Errorf("a follower has not applied the last release after %v", longestDelay)
+			}
+			load.run(t, c, 30)
+			harness.MustPut(t, owner.ShardAt(1), "k", "v")
+			if followerLagsAfter(oneMessage) {
+				t.Errorf("a follower has not applied a write after %v", oneMessage)
+			}
+		}
+		if !lagged {
+			t.Error("the followers always applied the last release at once, want them to learn of it late")
+		}
+	})
+}
