@@ -14,16 +14,16 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-const customers = 100
+const customers, defaultShards = 100, 16
 
 // fault stands for a fault in the program's own code. The README's quote calls it.
 var fault func(customer string) error
 
-// runProgram runs the README's set-up on a node with the default number of shards.
-func runProgram(t *testing.T, f func(t *testing.T, n *node.Node, start func())) {
+// runProgram runs the README's set-up on one node.
+func runProgram(t *testing.T, shards int, f func(t *testing.T, n *node.Node, start func())) {
 	slog.SetDefault(slog.New(slog.DiscardHandler))
 	synctest.Test(t, func(t *testing.T) {
-		c := nodetest.New(t, 1, &nodetest.Options{Shards: 16})
+		c := nodetest.New(t, 1, &nodetest.Options{Shards: shards})
 		c.AwaitSettled()
 		t.Cleanup(func() { time.Sleep(10 * time.Second) }) // A slow fault ignores the end of the test.
 		f(t, c.Node(0), func() {
@@ -51,7 +51,7 @@ func TestBadCustomerAndHeldLock(t *testing.T) {
 		}
 		return nil
 	}
-	runProgram(t, func(t *testing.T, n *node.Node, start func()) {
+	runProgram(t, defaultShards, func(t *testing.T, n *node.Node, start func()) {
 		if _, err := n.Shard(locked).Lock(t.Context(), locked, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -73,18 +73,25 @@ func TestBadCustomerAndHeldLock(t *testing.T) {
 // If every quote fails, the callback of every shard fails. A single callback that kept running would let a
 // broken release pass its probes.
 func TestBrokenRelease(t *testing.T) {
-	for _, delay := range []time.Duration{0, 3 * time.Second} { // With the delay, most whole rounds last over 10 s.
+	for _, c := range []struct {
+		shards int
+		delay  time.Duration
+	}{
+		{defaultShards, 0},
+		{defaultShards, 3 * time.Second}, // Most whole rounds would last over 10 s.
+		{48, 0},                          // Some shards have no customer.
+	} {
 		fault = func(string) error {
-			time.Sleep(delay)
+			time.Sleep(c.delay)
 			return errors.New("wrong password")
 		}
-		runProgram(t, func(t *testing.T, n *node.Node, start func()) {
+		runProgram(t, c.shards, func(t *testing.T, n *node.Node, start func()) {
 			start()
 			time.Sleep(time.Minute)
-			const want = "the callback of Own keeps failing for shard 1 and 15 more"
+			want := fmt.Sprintf("the callback of Own keeps failing for shard 1 and %d more", c.shards-1)
 			h, err := n.Health(t.Context())
 			if got := fmt.Sprint(h.Warnings); err != nil || !strings.Contains(got, want) {
-				t.Errorf("failures after %v: got the warnings %s, %v, want %q", delay, got, err, want)
+				t.Errorf("%d shards, failures after %v: got the warnings %s, %v, want %q", c.shards, c.delay, got, err, want)
 			}
 		})
 	}

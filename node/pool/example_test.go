@@ -2,7 +2,7 @@ package pool_test
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"log"
 	"math/rand/v2"
 	"time"
@@ -25,6 +25,12 @@ func ExamplePool_Own() {
 	}
 	defer p.Close()
 	err = p.Own(ctx, &pool.OwnOptions{Load: &pool.LoadOptions{}}, func(ctx context.Context, part *pool.Partition) error {
+		syncTenant := func(tenant string) error {
+			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			_, err := part.Shard().Guarded(part).Add(ctx, "syncs/"+tenant, 1)
+			return err
+		}
 		for {
 			began, synced, failed := time.Now(), 0, 0
 			for _, i := range rand.Perm(len(tenants)) { // A few slow tenants must not end every round.
@@ -32,10 +38,7 @@ func ExamplePool_Own() {
 				if !part.Contains(tenant) {
 					continue
 				}
-				limited, cancel := context.WithTimeout(ctx, time.Second)
-				_, err := n.Shard(tenant).Guarded(part).Add(limited, "syncs/"+tenant, 1)
-				cancel()
-				switch {
+				switch err := syncTenant(tenant); {
 				case ctx.Err() != nil:
 					return nil
 				case err != nil: // One tenant must not hold up the others.
@@ -49,8 +52,9 @@ func ExamplePool_Own() {
 					break // A broken release must fail soon.
 				}
 			}
-			if failed > 0 && synced == 0 {
-				return fmt.Errorf("all %d tenants have failed", failed) // Own retries.
+			// An empty partition tries a dummy. Otherwise it would count as working, and hide a broken release.
+			if synced == 0 && (failed > 0 || syncTenant("dummy") != nil) {
+				return errors.New("no tenant was synced") // Own retries.
 			}
 			select {
 			case <-time.After(time.Second):
