@@ -49,7 +49,7 @@ func (f *fleet) deploy(in *instance) {
 	const limit = 20 * time.Second // 15 s for the first runs, and the rest to catch up
 	f.restart(in, rightPassword)
 	began := time.Now()
-	await(f.t, "the readiness of "+in.name, in.ready.Load)
+	await(f.t, "the readiness of "+in.name, in.ready.Load, in.process)
 	took := time.Since(began).Round(100 * time.Millisecond)
 	f.t.Logf("%s was ready after %v", in.name, took)
 	if took > limit {

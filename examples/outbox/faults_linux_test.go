@@ -31,7 +31,7 @@ func TestFaults(t *testing.T) {
 	d.awaitReady()
 	stopLoad := d.load()
 	d.awaitDeliveries("the start")
-	awaitAnswer(t, d.pods[0].http+"/ops/metrics", "\noarlock_")
+	d.pods[0].awaitAnswer(t, d.pods[0].http+"/ops/metrics", "\noarlock_")
 	d.checkRequestTraces()
 
 	victim := d.holder()
@@ -85,13 +85,13 @@ func (d *deployment) start(p *pod) {
 		"-http", p.http, "-database", d.db.dsn+" application_name="+p.name,
 		"-oarlock-name", p.name, "-oarlock-dir", p.dir, "-oarlock-bind", p.bind, "-oarlock-join", strings.Join(d.seeds, ","),
 		"-oarlock-bootstrap=3", "-oarlock-shards=3", "-oarlock-shutdown-delay=0s")
-	awaitAnswer(d.t, p.http+"/ops/livez", "ok")
+	p.awaitAnswer(d.t, p.http+"/ops/livez", "ok")
 }
 
 func (d *deployment) awaitReady() {
 	for _, p := range d.pods {
-		awaitAnswer(d.t, p.http+"/ops/readyz", "ok")
-		awaitAnswer(d.t, p.http+"/ops/startupz", "ok")
+		p.awaitAnswer(d.t, p.http+"/ops/readyz", "ok")
+		p.awaitAnswer(d.t, p.http+"/ops/startupz", "ok")
 	}
 }
 

@@ -71,7 +71,7 @@ func newFleet(t *testing.T, placement string) *fleet {
 		})
 	}
 	for _, in := range f.instances {
-		await(t, "the cold start of "+in.name, in.ready.Load)
+		await(t, "the cold start of "+in.name, in.ready.Load, in.process)
 	}
 	return f
 }
@@ -85,7 +85,7 @@ func (f *fleet) start(in *instance, password string) {
 		args = append(args, "--join", peer.bind)
 	}
 	in.process = startProcess(f.t, in.name, func(span) {}, "env", args...)
-	awaitAnswer(f.t, in.admin+"/livez", "ok")
+	in.awaitAnswer(f.t, in.admin+"/livez", "ok")
 }
 
 func (f *fleet) restart(in *instance, password string) {

@@ -32,23 +32,23 @@ func TestGuide(t *testing.T) {
 	addr := freeAddress(t)
 	p := startProcess(t, "billing", func(span) {}, program, "-http", addr, "-database", db.dsn, "-oarlock-dir", t.TempDir(),
 		"-oarlock-bind=127.0.0.1:0", "-oarlock-bootstrap=1", "-oarlock-shards=2", "-oarlock-shutdown-delay=0s")
-	awaitAnswer(t, addr+"/ops/readyz", "ok")
+	p.awaitAnswer(t, addr+"/ops/readyz", "ok")
 	db.start()
-	awaitAnswer(t, addr+"/tenants/acme/meter", "acme")
-	await(t, "the write of the task", func() bool { return db.number("SELECT count(*) FROM tenants WHERE used > 0") == 1 })
+	p.awaitAnswer(t, addr+"/tenants/acme/meter", "acme")
+	await(t, "the write of the task", func() bool { return db.number("SELECT count(*) FROM tenants WHERE used > 0") == 1 }, p)
 	_, err = send(http.MethodPost, addr+"/tenants/acme/bill", "")
 	must(t, err)
 	if got := db.number("SELECT billed FROM tenants"); got == 0 {
 		t.Error("the write under the lock is missing")
 	}
-	awaitAnswer(t, addr+"/limit", "100")
+	p.awaitAnswer(t, addr+"/limit", "100")
 	_, err = send(http.MethodPut, addr+"/limit/7", "")
 	must(t, err)
-	awaitAnswer(t, addr+"/limit", "7")
+	p.awaitAnswer(t, addr+"/limit", "7")
 
 	_, err = db.pool.Exec(t.Context(), "INSERT INTO tenants (name, price) SELECT i::text, 1 FROM generate_series(1, 100) i")
 	must(t, err)
-	await(t, "the writes of many tasks", func() bool { return db.number("SELECT count(*) FROM tenants WHERE used < 2") == 0 })
+	await(t, "the writes of many tasks", func() bool { return db.number("SELECT count(*) FROM tenants WHERE used < 2") == 0 }, p)
 	if got := db.number("SELECT sum(sessions)::int FROM pg_stat_database"); got > 50 {
 		t.Errorf("got %d connections in all, want at most 50", got)
 	}

@@ -46,10 +46,18 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func await(t *testing.T, what string, ok func() bool) {
+// await waits until ok returns true, for as long as all the given processes run.
+func await(t *testing.T, what string, ok func() bool, needed ...*process) {
 	t.Helper()
 	deadline := time.After(90 * time.Second)
 	for tick := time.Tick(50 * time.Millisecond); !ok(); {
+		for _, p := range needed {
+			select {
+			case <-p.Gone():
+				t.Fatalf("a process ended during the wait for %s: %v\n%s", what, p.exit, p.LastWords())
+			default:
+			}
+		}
 		select {
 		case <-tick:
 		case <-deadline:
@@ -77,12 +85,12 @@ func send(method, url, body string) (string, error) {
 	return string(answer), err
 }
 
-func awaitAnswer(t *testing.T, url, want string) {
+func (p *process) awaitAnswer(t *testing.T, url, want string) {
 	t.Helper()
 	await(t, url, func() bool {
 		got, err := send(http.MethodGet, url, "")
 		return err == nil && strings.Contains(got, want)
-	})
+	}, p)
 }
 
 // freeAddress uses a random loopback host, on which no other test takes the port during a restart.

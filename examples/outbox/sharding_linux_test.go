@@ -51,7 +51,7 @@ func TestGuide_Sharding(t *testing.T) {
 	must(t, err)
 
 	p := startProcess(t, "billing", func(span) {}, "env", "-i", "DATABASE="+db.dsn, program, "--dev", "--http=127.0.0.1:0", "--listen=127.0.0.1:0")
-	await(t, "all other customers to be billed", func() bool { return db.number("SELECT count(*) FROM customers WHERE billed = 7") == 199 })
+	await(t, "all other customers to be billed", func() bool { return db.number("SELECT count(*) FROM customers WHERE billed = 7") == 199 }, p)
 	must(t, p.stop(syscall.SIGTERM))
 	if got := db.number("SELECT max(writes) FROM customers"); got != 1 {
 		t.Errorf("got up to %d writes for a customer, want 1", got)

@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -76,7 +77,7 @@ func newPods(t *testing.T, set *appsv1.StatefulSet, values *strings.Replacer) (p
 	return pods, seeds[1:]
 }
 
-// await polls a route until it returns 200, and returns the body.
+// await polls a route until it returns 200 or ctx ends, and returns the body.
 func (p pod) await(ctx context.Context, t *testing.T, path string) string {
 	t.Helper()
 	for tick := time.Tick(100 * time.Millisecond); ; <-tick {
@@ -90,7 +91,7 @@ func (p pod) await(ctx context.Context, t *testing.T, path string) string {
 			}
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("%s %s: got %q, error %v", p.name, path, body, err)
+			t.Fatalf("%s %s: got %q, error %v: %v", p.name, path, body, err, context.Cause(ctx))
 		}
 	}
 }
@@ -112,22 +113,27 @@ func TestPods(t *testing.T) {
 	}
 
 	pods, seeds = newPods(t, set, strings.NewReplacer("${SECRET}", rand.Text()+rand.Text(), "${TOKEN}", rand.Text()+rand.Text()))
+	running, exited := context.WithCancelCause(ctx) // ends with the first process
+	defer exited(nil)
 	var processes []*exec.Cmd
+	var exits []func() error
 	for _, p := range pods {
 		cmd := p.command(ctx, program, seeds, container)
 		cmd.Stderr = t.Output()
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { cmd.Wait() }) // ctx has killed the process by then
-		processes = append(processes, cmd)
+		wait := sync.OnceValue(cmd.Wait)
+		go func() { exited(fmt.Errorf("%s has ended: %v", p.name, wait())) }() // Stops with the process.
+		t.Cleanup(func() { wait() })                                           // ctx has killed the process by then
+		processes, exits = append(processes, cmd), append(exits, wait)
 	}
 	for _, p := range pods {
 		for _, probe := range []*corev1.Probe{container.LivenessProbe, container.ReadinessProbe} {
-			p.await(ctx, t, probe.HTTPGet.Path)
+			p.await(running, t, probe.HTTPGet.Path)
 		}
 	}
-	if body := pods[0].await(ctx, t, "/metrics"); !strings.Contains(body, "\noarlock_") {
+	if body := pods[0].await(running, t, "/metrics"); !strings.Contains(body, "\noarlock_") {
 		t.Errorf("/metrics has none of oarlock's metrics:\n%s", body)
 	}
 	if out, err := pods[0].command(ctx, program, seeds, container, "oarlock", "put", "greeting", "hello").CombinedOutput(); err != nil {
@@ -136,7 +142,7 @@ func TestPods(t *testing.T) {
 	if err := processes[0].Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	if err := processes[0].Wait(); err != nil {
+	if err := exits[0](); err != nil {
 		t.Errorf("after SIGTERM: got %v, want exit code 0", err)
 	}
 	if out, err := pods[1].command(ctx, program, seeds, container, "oarlock", "get", "greeting").CombinedOutput(); err != nil || !strings.Contains(string(out), "hello") {

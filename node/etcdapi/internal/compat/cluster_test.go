@@ -29,6 +29,7 @@ type cluster struct {
 	dir              string
 	addrs, endpoints [size]string
 	processes        [size]*exec.Cmd
+	exits            [size]chan error // each gets its process's result, and is then closed
 	client           *clientv3.Client
 }
 
@@ -59,15 +60,20 @@ func (c *cluster) start(i int, binary string) {
 		"--bind", "127.0.0.1:0", "--listen", "127.0.0.1:0", "--etcd", "127.0.0.1:0")
 	cmd.Stderr = log
 	must(c.t, cmd.Start())
-	c.t.Cleanup(func() { _ = cmd.Wait() }) // The end of the test kills the process.
-	c.processes[i] = cmd
+	exit := make(chan error, 1)
+	go func() { // Stops with the process, which the end of the test kills.
+		defer close(exit)
+		exit <- cmd.Wait()
+	}()
+	c.t.Cleanup(func() { <-exit })
+	c.processes[i], c.exits[i] = cmd, exit
 	c.addrs[i] = c.awaitLogged(i, "addr")
 }
 
 // restart shuts node i down, and waits until another binary serves the keyspace in its place.
 func (c *cluster) restart(i int, binary string) {
 	must(c.t, c.processes[i].Process.Signal(syscall.SIGTERM))
-	must(c.t, c.processes[i].Wait())
+	must(c.t, <-c.exits[i])
 	c.start(i, binary)
 	c.endpoints[i] = c.awaitLogged(i, "etcd")
 	c.client.SetEndpoints(slices.Clone(c.endpoints[:])...)
@@ -93,9 +99,18 @@ func (c *cluster) awaitLogged(i int, field string) string {
 	return string(pattern.FindSubmatch(log)[1])
 }
 
+// await waits until ok returns true, for as long as all started nodes run.
 func (c *cluster) await(what string, ok func() bool) {
 	c.t.Helper()
 	for deadline := time.Now().Add(patience); !ok(); time.Sleep(20 * time.Millisecond) {
+		for i, exit := range c.exits {
+			select {
+			case err := <-exit:
+				log, _ := os.ReadFile(c.dirOf(i) + ".log")
+				c.t.Fatalf("node %d ended before %s: %v\n%s", i, what, err, log)
+			default:
+			}
+		}
 		if time.Now().After(deadline) {
 			c.t.Fatalf("gave up waiting until %s", what)
 		}

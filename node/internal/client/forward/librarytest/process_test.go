@@ -25,6 +25,7 @@ type process struct {
 	binary, addr, secret string
 	args                 []string
 	cmd                  *exec.Cmd
+	ended                chan struct{} // closed once cmd has exited
 }
 
 // startCluster starts three processes. Two of them are relays at any time.
@@ -64,14 +65,22 @@ func (p *process) start(t *testing.T) {
 	cmd.Env = append(os.Environ(), serviceVariable+"=1", "OARLOCK_SECRET="+p.secret)
 	cmd.Stderr = t.Output()
 	check(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Wait() })
-	p.cmd = cmd
+	ended := make(chan struct{})
+	go func() { // Stops with the process, which the end of the test kills.
+		defer close(ended)
+		_ = cmd.Wait() // ProcessState has the result.
+	}()
+	t.Cleanup(func() { <-ended })
+	p.cmd, p.ended = cmd, ended
 }
 
 func (p *process) restart(t *testing.T) {
 	t.Helper()
 	check(t, p.cmd.Process.Signal(syscall.SIGTERM))
-	check(t, p.cmd.Wait())
+	<-p.ended
+	if !p.cmd.ProcessState.Success() {
+		t.Fatalf("after SIGTERM: got %v, want exit code 0", p.cmd.ProcessState)
+	}
 	p.start(t)
 	p.await(t, "/readyz", "200 ")
 }
@@ -96,6 +105,8 @@ func (p *process) await(t *testing.T, path, want string) {
 	for got := p.get(path); got != want; got = p.get(path) {
 		select {
 		case <-time.After(20 * time.Millisecond):
+		case <-p.ended:
+			t.Fatalf("%s: the service has ended with %v", path, p.cmd.ProcessState)
 		case <-timeout:
 			t.Fatalf("%s: got %q, want %q", path, got, want)
 		}
