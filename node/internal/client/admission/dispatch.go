@@ -2,42 +2,39 @@ package admission
 
 import "time"
 
-const (
-	// overdueCredit is the room that each overdue call adds while most calls succeed. Handlers that
-	// merely take long thus soon run in any number.
-	overdueCredit = 8
-	// dispatchInterval is how often a lane looks for overdue calls, or for the end of its overload.
-	dispatchInterval = 10 * time.Millisecond
-)
+// dispatchInterval is how often a lane looks for room, or for the end of its overload.
+const dispatchInterval = 10 * time.Millisecond
 
-func (q *Queue) hasRoomLocked(l *lane, cost int, now time.Time) bool {
+func (q *Queue) hasRoomLocked(l *lane, d demand, now time.Time) bool {
 	if q.policy.patience > 0 {
 		q.markOverdueLocked(l, now)
 	}
-	if q.policy.serial {
-		return l.running.cost == 0 || l.running.cost+cost <= q.window.limit
+	if q.policy.limit == 0 { // See Updates.
+		return l.running.cost == 0 || l.running.cost+d.cost <= l.contention.room
 	}
-	excess := l.running.cost + cost - q.window.limit/len(q.lanes)
+	limit := q.limitLocked(l, d.cost, now)
+	excess := l.running.cost + d.cost - limit/len(q.lanes)
+	waits, _ := l.judge(d, now)
 	switch {
-	case l.running.cost == 0, excess <= l.contention.room, q.running+cost <= q.window.limit:
-		return true
-	case q.policy.patience == 0, l.overloaded.recent(now), l.timeouts.many():
+	case waits:
 		return false
-	case q.scheduler.busy(now):
-		// If the handlers are usually fast, the overdue calls only wait for a processor.
-		usuallyFast := q.window.light.get() > 0 && q.window.light.get() < q.policy.patience/2
-		return !usuallyFast && q.waiting < crowdWaiters && excess <= l.overdue.cost
-	case l.movedAt.IsZero(): // Nothing says yet that the handler is fast.
+	case l.running.cost == 0, excess <= 0, q.sharedLocked(l)+d.cost <= limit:
 		return true
 	}
-	return excess <= overdueCredit*l.overdue.cost
+	// Handlers that merely take long need no processor.
+	return excess <= l.overdue.cost && q.waiting < crowdWaiters && !l.overloaded.recent(now)
+}
+
+// sharedLocked returns the running cost that counts against the limit for a lane.
+func (q *Queue) sharedLocked(l *lane) int {
+	if q.policy.serial {
+		return l.running.cost
+	}
+	return q.running
 }
 
 func (q *Queue) markOverdueLocked(l *lane, now time.Time) {
 	for t := l.running.first(); t != nil && now.Sub(t.began) >= q.patience(l, now); t = l.running.first() {
-		if l.answers.queuesUp(t, now, q.policy.patience) {
-			return
-		}
 		t.moveTo(&l.overdue)
 	}
 }
@@ -51,9 +48,15 @@ func (q *Queue) patience(l *lane, now time.Time) time.Duration {
 }
 
 func (q *Queue) startLocked(t *Ticket, now time.Time) {
+	l := t.lane
 	t.began = now
-	t.moveTo(&t.lane.running)
-	q.window.round.peak = max(q.window.round.peak, q.running)
+	t.moveTo(&l.running)
+	l.keys.vote(t.key)
+	calls := l.running.tickets.Len() + l.overdue.tickets.Len()
+	t.start = start{shared: q.sharedLocked(l), calls: calls, cost: l.begun(), dropped: l.dropped, offered: l.offered, answered: l.answered, newest: l.newest}
+	if calls > 1 {
+		t.start.batch = l.batch
+	}
 }
 
 // dispatchLocked starts the lane's calls for which there is room. If calls still wait afterwards,
@@ -61,13 +64,12 @@ func (q *Queue) startLocked(t *Ticket, now time.Time) {
 func (q *Queue) dispatchLocked(l *lane, now time.Time) {
 	defer q.flood.openIfRoom(l)
 	for t := l.next(now); t != nil; t = l.next(now) {
-		if !q.hasRoomLocked(l, t.cost, now) {
-			q.window.round.limited = true
-			if q.policy.patience > 0 {
-				q.revisitLocked(l, (*Queue).dispatchLocked)
-			}
+		if !q.hasRoomLocked(l, t.demand, now) {
+			q.scheduler.probe(now)
+			q.revisitLocked(l, (*Queue).dispatchLocked)
 			return
 		}
+		l.pressedIsNext = t.line != &l.pressed
 		l.served += int64(t.cost)
 		q.startLocked(t, now)
 		t.wake()
@@ -77,7 +79,7 @@ func (q *Queue) dispatchLocked(l *lane, now time.Time) {
 		return
 	}
 	l.overloaded = miss{}
-	if l.running.cost+l.overdue.cost == 0 {
+	if l.begun() == 0 {
 		delete(q.lanes, l.id)
 		if l.timer == nil {
 			q.spare = l

@@ -1,28 +1,26 @@
-// Package admission keeps a node working at its capacity when its callers ask for more. Without
-// it, every call would begin, and the cluster would spend its time on calls that are about to expire.
+// Package admission keeps a node working at its capacity when its callers ask for more. A [Queue] makes
+// calls wait before they have cost anything, and refuses only calls that would miss their deadlines.
 //
-// A [Queue] lets a limited amount of work run, and makes the other calls wait before they have cost
-// anything. Its window sets the limit from the measured delay. Calls that depend on the same shard
-// or key share a lane, in which they wait in order. Each lane is entitled to an equal part of the
-// limit, so a lane that is hot or stuck cannot hold up the others.
+// The window protects the node. It grows quickly while calls wait beside idle processors.
+// While they are busy, it allows the policy's limit, or twice what the calls need without queueing.
+// Calls that depend on the same shard or key share a lane, which is entitled to an equal part. They wait
+// in order, but those with earlier deadlines get every other turn, and late calls come last, newest first.
 //
-// A lane's forecast decides which calls are refused. It counts only the time during which calls
-// succeed, so a failover or a pause is no overload. A lane is in one of three states:
+// The backlog protects a lane's deadlines. A lane is in one of three states:
 //
-//   - Normal. A newcomer is refused only if it would miss its deadline at a pace that was measured
-//     for a fifth of its timeout. A burst that arrives at once is therefore never refused.
-//   - Strained, after a call has missed its deadline for any reason, or while many callers cancel.
-//     Calls that have used half of their time let the others pass.
-//   - Overloaded, after a refusal, or after a call has expired in a lane that kept moving. Newcomers
-//     are also refused if they would wait for more than a fifth of their time.
+//   - Normal. Only the window limits the lane, however long its calls take.
+//   - Backed up, once delay and backlog have risen together toward a miss, or most calls have failed.
+//     A call that would miss is late. A shard gets only what it finishes in half a timeout.
+//   - Overloaded, once a call has waited for a fifth of its timeout in a lane that has more work than fits
+//     into a timeout, or has expired in a moving lane. Newcomers that would wait for an eighth of their
+//     time are refused. From then on, and for as long as calls wait, the lane is limited to what it
+//     finishes in its target delay. That limit also covers timeouts that are up to nine times as long.
 //
-// A state applies only to calls with a similar or shorter timeout than the call that caused it, and
-// ends after ten such timeouts. An overload also ends once the lane is empty and the refusals have
-// stopped. RequestTimeout counts as a deadline where it applies. Calls without any deadline are never
-// refused, and calls with the mark of base.InBackground neither wait nor are refused.
+// A state applies only to timeouts up to 8/7 of the timeout that caused it, and ends after ten such
+// timeouts, or with an idle lane. After any miss, calls that have used half of their time are late. If many
+// callers cancel, their patience counts as the timeout. A failover is no overload, because nothing moves.
+// Calls without a deadline are never refused, and calls marked by base.InBackground never even wait.
 //
-// In a flood, so many calls arrive that their goroutines alone use up the processors. The queue then
-// refuses nearly all calls that would have to wait, whatever the forecasts say.
-//
+// In a flood, the newcomers alone use up the processors, and nearly all that would wait are refused.
 // [Updates] and [Waiters] apply a Queue to contended records and locks.
 package admission

@@ -80,12 +80,12 @@ func (f *flood) closureOf(id LaneID) *atomic.Pointer[closure] {
 // closeIfFull closes a lane during a flood if twice its share of the limit waits, and reports whether it did.
 func (f *flood) closeIfFull(l *lane, share int, now time.Time) bool {
 	enough := max(2*share, minWaiters)
-	if f.timeout == 0 || l.waiting.cost <= enough {
+	if f.timeout == 0 || l.waiting.cost+l.pressed.cost <= enough {
 		return false
 	}
 	l.beginOverload(now, f.timeout)
 	// The crowd that began the flood would keep the garbage collector busy until its deadlines.
-	for _, crowd := range []*line{&l.late, &l.waiting} {
+	for _, crowd := range []*line{&l.late, &l.pressed, &l.waiting} {
 		for t := crowd.first(); t != nil && l.isLate(t, now) && t.timeout/2 < f.timeout; t = crowd.first() {
 			t.evict()
 		}
@@ -96,7 +96,7 @@ func (f *flood) closeIfFull(l *lane, share int, now time.Time) bool {
 
 // openIfRoom ends the closure of a lane that has room for waiters again.
 func (f *flood) openIfRoom(l *lane) {
-	if c := f.closureOf(l.id).Load(); c != nil && c.lane == l.id && l.waiting.cost <= c.waiting {
+	if c := f.closureOf(l.id).Load(); c != nil && c.lane == l.id && l.waiting.cost+l.pressed.cost <= c.waiting {
 		f.closureOf(l.id).Store(nil)
 	}
 }

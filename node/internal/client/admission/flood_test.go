@@ -3,6 +3,7 @@ package admission
 import (
 	"context"
 	"runtime"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,7 +16,7 @@ func busyQueue(t *testing.T) *Queue {
 	before := runtime.GOMAXPROCS(min(runtime.GOMAXPROCS(0), 2))
 	t.Cleanup(func() { runtime.GOMAXPROCS(before) })
 	q := New(ForShards("calls"), &base.Refusals{})
-	q.scheduler.late.Store(&lateProbe{delay: busyDelay, until: time.Now().Add(time.Hour)})
+	q.scheduler.late.Store(&lateProbe{delay: 2 * busyMemory, until: time.Now().Add(time.Hour)})
 	return q
 }
 
@@ -80,6 +81,38 @@ func TestFlood_LosesNothing(t *testing.T) {
 			s := streams()
 			offerTo(t, busyQueue(t), s)
 			s.wantSuccesses(t, s.count)
+		})
+	}
+}
+
+// A busy process runs as many calls at once as their distance needs, but no more if they only queue up.
+func TestWindow_BusyProcess(t *testing.T) {
+	const clients, length = 2000, 4 * time.Second
+	for name, c := range map[string]struct {
+		serve       func() service
+		least, most int
+	}{
+		"Distant":  {func() service { return parallel(200 * time.Millisecond) }, clients, clients},
+		"Queueing": {func() service { return serial(200*time.Microsecond, 0) }, 256, 600},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			q, s, began := busyQueue(t), &stream{call: Call{Cost: 1}, serve: c.serve()}, time.Now()
+			var wg sync.WaitGroup
+			for range clients {
+				wg.Go(func() {
+					for time.Since(began) < length {
+						s.makeCall(q)
+					}
+				})
+			}
+			time.Sleep(length/2 + time.Microsecond)
+			q.mu.Lock()
+			running := q.running
+			q.mu.Unlock()
+			wg.Wait()
+			if running < c.least || running > c.most {
+				t.Errorf("%d calls ran at once, want %d to %d", running, c.least, c.most)
+			}
 		})
 	}
 }

@@ -11,8 +11,8 @@ const (
 	// missMemory is the number of timeouts for which a miss counts. Without this bound, callers that
 	// retry could keep a lane overloaded although all of them would meet their deadlines.
 	missMemory = 10
-	// overloadWait divides a timeout into the longest wait during an overload.
-	overloadWait = 5
+	// These divide a timeout into the longest wait during an overload, for a turn and for a lock.
+	turnWait, lockWait = 8, 5
 	// hotLead is the lead over all other keys from which a key is hot.
 	hotLead = 8
 )
@@ -33,12 +33,13 @@ type forecast struct {
 	usualGap lowest        // how much of a long gap counts as moving
 	unitTime time.Duration // the wait for each unit of cost ahead, as last measured
 
-	strained, overloaded miss
-	refusedAt            time.Time
+	strained, limited, overloaded miss
+	refusedAt                     time.Time
 
-	timeouts, givenUp failures
-	givenUpAfter      time.Duration // a moving average
-	keys              keyVote
+	givenUp      failures
+	givenUpAfter time.Duration // a moving average
+	patience     miss
+	keys         keyVote
 }
 
 // move records a sign of progress. Two long gaps may be stalls, but further gaps are the lane's pace.
@@ -58,7 +59,6 @@ func (f *forecast) move(now time.Time) {
 // succeed records a success.
 func (f *forecast) succeed(now time.Time) {
 	f.move(now)
-	f.timeouts.add(-1)
 	f.givenUp.add(-1)
 	if f.overloaded.recent(now) {
 		f.measure(f.sample, f.overloaded.timeout)
@@ -66,9 +66,12 @@ func (f *forecast) succeed(now time.Time) {
 }
 
 // giveUp records that a caller has ended its wait. These count as many from a fifth of all calls on.
-func (f *forecast) giveUp(waited time.Duration) {
+func (f *forecast) giveUp(now time.Time, waited time.Duration) {
 	f.givenUp.add(4)
 	f.givenUpAfter = (7*cmp.Or(f.givenUpAfter, waited) + waited) / 8
+	if f.givenUp.many() {
+		f.patience = miss{now, f.givenUpAfter}
+	}
 }
 
 // isLate reports whether a call should let the others pass. The timeout of an HTTP client is no deadline,
@@ -108,6 +111,7 @@ func (f *forecast) expire(t *Ticket, now time.Time) bool {
 
 func (f *forecast) beginOverload(now time.Time, timeout time.Duration) {
 	f.strained.record(now, timeout)
+	f.limited.record(now, timeout)
 	f.overloaded.record(now, timeout)
 	f.refusedAt = now
 }
@@ -119,13 +123,19 @@ func (f *forecast) lingers(now time.Time) bool {
 }
 
 // sheds reports whether an overloaded lane refuses a newcomer in order to keep its waits short.
-func (f *forecast) sheds(now time.Time, key uint64, ahead int, timeout time.Duration) bool {
-	if f.keys.isBystander(key) || !f.overloaded.covers(now, timeout) || f.waitBehind(ahead) <= timeout/overloadWait {
+func (f *forecast) sheds(now time.Time, key uint64, ahead int, timeout, longest time.Duration) bool {
+	if f.keys.isBystander(key) || !f.overloaded.covers(now, timeout) || f.waitBehind(ahead) <= longest {
 		return false
 	}
 	f.refusedAt = now
 	return true
 }
+
+// lowest has the last two measurements. The lower counts, because the other may include a failover.
+type lowest [2]time.Duration
+
+func (l *lowest) add(d time.Duration) { *l = lowest{d, l[0]} }
+func (l *lowest) get() time.Duration  { return min(l[0], l[1]) }
 
 // failures is the recent lead of some kind of failure over successes.
 type failures int
@@ -142,7 +152,7 @@ type miss struct {
 }
 
 func (m *miss) record(now time.Time, timeout time.Duration) {
-	if !m.recent(now) || timeout > m.timeout/2 {
+	if !m.recent(now) || timeout > m.timeout-m.timeout/16 {
 		*m = miss{now, timeout}
 	}
 }
@@ -154,10 +164,10 @@ func (m *miss) recent(now time.Time) bool {
 // covers reports whether the miss says anything about a call. An impatient caller's miss must not
 // shorten the waits of patient callers.
 func (m *miss) covers(now time.Time, timeout time.Duration) bool {
-	return timeout/2 < m.timeout && m.recent(now)
+	return timeout-timeout/8 < m.timeout && m.recent(now)
 }
 
-// A keyVote finds a key with a majority of the newcomers, by the Boyer-Moore vote.
+// A keyVote finds a key with a majority of the calls that begin, by the Boyer-Moore vote.
 type keyVote struct {
 	leader uint64
 	lead   int

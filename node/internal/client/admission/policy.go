@@ -11,10 +11,10 @@ func CostOf(bytes int) int { return 1 + bytes/unitBytes }
 // A Policy describes the calls of a Queue.
 type Policy struct {
 	what string // names the calls in errors
-	// The bounds of the limit on the cost of the running calls. A lane may always run one call.
-	minLimit, maxLimit int
-	calmLimit          int // the lowest limit while no call waits
-	perProcessor       int // bounds the limit during an overload, unless the nodes are distant
+	// limit is the cost that may run while the processors are busy, unless the calls take long for another reason.
+	limit  int
+	growth time.Duration // makes room for one more call while the processors are idle
+	copies bool          // a running call has a copy of its data
 	// patience is set for calls that run the user's code, which may block for any time, or wait for
 	// another call. A call that has run for this long is overdue, and no longer counts.
 	patience time.Duration
@@ -22,19 +22,29 @@ type Policy struct {
 	maxLane  int  // if set, limits the waiting and running calls of a lane together
 }
 
+func (p Policy) isLarge(cost int) bool { return p.copies && cost > 2 }
+
+// least returns the cost that may always run. Large calls fill an entry sooner.
+func (p Policy) least(cost int) int {
+	if p.isLarge(cost) {
+		return p.limit / 3
+	}
+	return p.limit
+}
+
 // ForShards returns the policy for requests that a shard's owner answers by itself.
 func ForShards(what string) Policy {
-	return Policy{what: what, minLimit: 64, calmLimit: 256, perProcessor: 192, maxLimit: 8192}
+	return Policy{what: what, limit: 128 * processors(), growth: 25 * time.Microsecond, copies: true}
 }
 
 // ForHandlers returns the policy for requests that run a handler of the user.
 func ForHandlers(what string) Policy {
-	return Policy{what: what, minLimit: 64, calmLimit: 128, perProcessor: 48, maxLimit: 8192, patience: 100 * time.Millisecond}
+	return Policy{what: what, limit: 32 * processors(), growth: 25 * time.Microsecond, patience: 100 * time.Millisecond}
 }
 
 // ForEntities returns the policy for the calls to each single entity, which accepts maxCalls at once.
 func ForEntities(maxCalls int) Policy {
-	return Policy{what: "calls to the entity", minLimit: 128, calmLimit: 128, maxLimit: maxCalls, serial: true, maxLane: maxCalls}
+	return Policy{what: "calls to the entity", limit: 128, growth: time.Millisecond, serial: true, maxLane: maxCalls}
 }
 
 // A LaneID identifies calls that make progress together.
@@ -59,7 +69,7 @@ type Call struct {
 	KeyHash uint64
 	// Continues marks a later step of admitted work. Such a call counts, but does not wait.
 	Continues bool
-	// Ordered marks a call that must not run after a later call. It is refused instead.
+	// Ordered marks a call that must not run after a later call of its kind. It is refused instead.
 	Ordered bool
 	// MaxWait, if positive, limits the wait in addition to the context.
 	MaxWait time.Duration

@@ -32,7 +32,7 @@ type Queue struct {
 // New returns an empty queue, which reports to refusals.
 func New(p Policy, refusals *base.Refusals) *Queue {
 	return &Queue{
-		policy: p, refusals: refusals, lanes: map[LaneID]*lane{}, window: window{limit: p.calmLimit},
+		policy: p, refusals: refusals, lanes: map[LaneID]*lane{},
 		errRefused: &refusal{what: p.what},
 	}
 }
@@ -89,39 +89,38 @@ func (q *Queue) enqueue(c Call, limit timeLimit) (*Ticket, <-chan struct{}) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	l, now := q.laneLocked(c.Lane), limit.arrived
-	l.keys.vote(c.KeyHash)
-	q.window.wasEmpty = q.window.wasEmpty || q.running+l.overdue.cost == 0
-	if l.hasWaiters() || q.running >= q.window.limit {
+	d := demand{cost: c.Cost, key: c.KeyHash, ordered: c.Ordered, timeLimit: limit}
+	l.offered += c.Cost
+	l.predict(now)
+	if l.hasWaiters() || q.running >= q.policy.least(c.Cost) {
 		q.scheduler.probe(now)
 	}
-	if c.Continues || !l.hasWaiters() && q.hasRoomLocked(l, c.Cost, now) {
-		t := q.newTicket(l, c.Cost, limit)
+	if c.Continues || !l.hasWaiters() && q.hasRoomLocked(l, d, now) {
+		t := q.newTicket(l, d)
 		t.continues = c.Continues
 		q.startLocked(t, now)
 		return t, nil
 	}
-	q.window.round.limited = true
-	if limit.timeout > 0 && q.refusesLocked(l, c, limit) {
+	if limit.timeout > 0 && q.refusesLocked(l, c, d) {
 		q.window.round.refused = true
 		return nil, nil
 	}
-	t, turn := q.newTicket(l, c.Cost, limit), make(chan struct{})
-	t.ordered, t.wake = c.Ordered, func() { close(turn) }
-	t.moveTo(&l.waiting)
+	t, turn := q.newTicket(l, d), make(chan struct{})
+	t.wake = func() { close(turn) }
+	t.moveTo(l.lineFor(d))
 	q.dispatchLocked(l, now)
 	return t, turn
 }
 
 // refusesLocked reports whether a newcomer that finds no room should not even wait.
-func (q *Queue) refusesLocked(l *lane, c Call, limit timeLimit) bool {
-	now := limit.arrived
+func (q *Queue) refusesLocked(l *lane, c Call, d demand) bool {
+	now, limit := d.arrived, d.timeLimit
 	q.flood.observe(limit, q.waiting, q.scheduler.busy(now))
-	if q.flood.closeIfFull(l, q.window.limit/len(q.lanes), now) && q.flood.closureOf(l.id).Load().refuses(c, limit) {
-		q.window.round.flooded = true
+	if q.flood.closeIfFull(l, q.policy.limit/len(q.lanes), now) && q.flood.closureOf(l.id).Load().refuses(c, limit) {
 		return true
 	}
 	full := q.policy.maxLane > 0 && l.cost()+c.Cost > q.policy.maxLane
-	return full || l.refuses(now, c.KeyHash, limit.timeout)
+	return full || l.refuses(d)
 }
 
 var errUrgent = errors.New("the call may wait no longer")
@@ -175,11 +174,11 @@ func (q *Queue) laneLocked(id LaneID) *lane {
 	if l == nil {
 		l = new(lane)
 	}
-	*l = lane{id: id}
+	*l = lane{id: id, runsHandlers: q.policy.patience > 0}
 	q.lanes[id] = l
 	return l
 }
 
-func (q *Queue) newTicket(l *lane, cost int, limit timeLimit) *Ticket {
-	return &Ticket{queue: q, lane: l, cost: cost, timeLimit: limit, found: l.progress}
+func (q *Queue) newTicket(l *lane, d demand) *Ticket {
+	return &Ticket{queue: q, lane: l, demand: d, found: l.progress}
 }

@@ -28,7 +28,8 @@ func serial(each, stall time.Duration) service {
 	resumes := time.Now().Add(stall)
 	var free time.Time
 	return func(ctx context.Context) bool {
-		if !syncx.Sleep(ctx, time.Until(resumes)) {
+		// The stalled calls resume in their order.
+		if stalled := time.Until(resumes); stalled > 0 && !syncx.Sleep(ctx, stalled+(stall-stalled)/1e5) {
 			return false
 		}
 		mu.Lock()
@@ -166,6 +167,32 @@ func TestQueue_LongPolls(t *testing.T) {
 	})
 }
 
+// Long polls are not held up because a few of them were answered late.
+func TestQueue_LongPollsWithLateAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		polls := &stream{serve: parallel(time.Hour), count: 4000, every: time.Millisecond, timeout: time.Second}
+		answered := &stream{serve: parallel(900 * time.Millisecond), count: 2, after: time.Second, every: time.Second, timeout: time.Second}
+		offer(t, ForHandlers("calls"), polls, answered)
+		if got := polls.wasted.Load(); got != int64(polls.count) {
+			t.Errorf("%d of %d polls reached the handler", got, polls.count)
+		}
+	})
+}
+
+// Callers that cancel do not make others lose their turn, whether or not those keep their order.
+func TestQueue_PatientBesideCancellations(t *testing.T) {
+	for name, ordered := range map[string]bool{"Unordered": false, "Ordered": true} {
+		inBubble(t, name, func(t *testing.T) {
+			s := fivefold(0)
+			s.cancels = true
+			later := &stream{call: s.call, serve: parallel(200 * time.Millisecond), count: 3000, after: 4 * time.Second, every: 10 * time.Millisecond, timeout: time.Second}
+			patient := &stream{call: Call{Ordered: ordered}, serve: parallel(time.Millisecond), count: 100, after: 2 * time.Second, every: 10 * time.Millisecond, timeout: 10 * time.Second}
+			offer(t, ForShards("calls"), s, later, patient)
+			patient.wantSuccesses(t, patient.count)
+		})
+	}
+}
+
 // An urgent call leaves the queue of a stuck entity, and runs without a ticket.
 func TestQueue_Urgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -256,12 +283,16 @@ func TestQueue_SlowHandlers(t *testing.T) {
 
 // A fast handler whose dependency slows down gets as many calls at once as it then needs.
 func TestQueue_HandlerSlowsDown(t *testing.T) {
-	for name, ramp := range map[string]time.Duration{"Suddenly": time.Millisecond, "Gradually": 3 * time.Second} {
+	for name, c := range map[string]struct{ ramp, delay time.Duration }{
+		"Suddenly":        {time.Millisecond, 500 * time.Millisecond},
+		"Gradually":       {3 * time.Second, 500 * time.Millisecond},
+		"ToMostOfItsTime": {5 * time.Second, 1500 * time.Millisecond},
+	} {
 		inBubble(t, name, func(t *testing.T) {
 			from := time.Now().Add(time.Second)
 			s := &stream{count: 16_000, every: 500 * time.Microsecond, timeout: 2 * time.Second, serve: func(ctx context.Context) bool {
-				slowness := min(max(float64(time.Since(from))/float64(ramp), 0.01), 1)
-				return syncx.Sleep(ctx, time.Duration(slowness*float64(500*time.Millisecond)))
+				slowness := min(max(float64(time.Since(from))/float64(c.ramp), 0.01), 1)
+				return syncx.Sleep(ctx, time.Duration(slowness*float64(c.delay)))
 			}}
 			offer(t, ForHandlers("calls"), s)
 			s.wantSuccesses(t, s.count)
@@ -269,23 +300,15 @@ func TestQueue_HandlerSlowsDown(t *testing.T) {
 	}
 }
 
-// An entity that answers slowly gets no more calls at once, because each of them would slow it further.
-func TestQueue_BusyEntity(t *testing.T) {
+// A surge is no backlog, even if the handler has become slower just before.
+func TestQueue_SurgeMeetsSlowerHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, serve := ForEntities(5000), serial(2*time.Millisecond, 0)
-		var running, excess atomic.Int64
-		s := &stream{count: 2000, every: time.Millisecond, timeout: 10 * time.Second, serve: func(ctx context.Context) bool {
-			defer running.Add(-1)
-			if running.Add(1) > int64(p.calmLimit) {
-				excess.Add(1)
-			}
-			return serve(ctx)
-		}}
-		offer(t, p, s)
-		s.wantSuccesses(t, s.count)
-		if got := excess.Load(); got > 0 {
-			t.Errorf("%d calls began while %d were running", got, p.calmLimit)
-		}
+		const ms, timeout = time.Millisecond, 750 * time.Millisecond
+		calm := &stream{serve: parallel(220 * ms), count: 90, every: 10 * ms, timeout: timeout}
+		slower := &stream{serve: parallel(350 * ms), count: 10, after: 900 * ms, every: 10 * ms, timeout: timeout}
+		surge := &stream{serve: parallel(500 * ms), count: 1500, after: time.Second, every: 666 * time.Microsecond, timeout: timeout}
+		offer(t, ForHandlers("calls"), calm, slower, surge)
+		surge.wantSuccesses(t, surge.count)
 	})
 }
 
@@ -313,27 +336,6 @@ func TestQueue_Retries(t *testing.T) {
 			t.Errorf("got %d refusals in 14 s, want about 2,000 a second at most", before)
 		}
 	})
-}
-
-// The limit grows while more calls take no longer, and shrinks when they only queue up.
-func TestWindow_FollowsDelay(t *testing.T) {
-	p, now := ForShards("calls"), time.Now()
-	w := window{limit: p.minLimit}
-	settle := func(delay func() time.Duration) int {
-		for range 40 {
-			now = now.Add(time.Second)
-			w.round.limited, w.round.peak = true, w.limit
-			w.observe(p, now, delay(), 1)
-		}
-		return w.limit
-	}
-	queueing := func() time.Duration { return time.Duration(w.limit) * 100 * time.Microsecond }
-	if got := settle(queueing); got > 2*p.calmLimit {
-		t.Errorf("got a limit of %d with a busy processor, want at most %d", got, 2*p.calmLimit)
-	}
-	if got := settle(func() time.Duration { return 200 * time.Millisecond }); got != p.maxLimit {
-		t.Errorf("got a limit of %d with distant nodes, want %d", got, p.maxLimit)
-	}
 }
 
 // Two nodes that write in turn must pause too, or a third node would starve.

@@ -26,7 +26,7 @@ type lateProbe struct {
 	until time.Time
 }
 
-// probe is called for each newcomer at a full queue. A busy process without newcomers thus counts as idle.
+// probe is called while the queue is full. A busy process with few calls thus counts as idle.
 func (p *schedulerProbe) probe(now time.Time) {
 	if p.pending.Load() {
 		p.observe(p.sent, now)

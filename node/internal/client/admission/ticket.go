@@ -12,11 +12,9 @@ import (
 type Ticket struct {
 	queue     *Queue
 	lane      *lane
-	cost      int
 	continues bool // see Call.Continues
-	ordered   bool // see Call.Ordered
 
-	timeLimit
+	demand
 	found progress // of the lane at the arrival
 	wake  func()   // ends the wait
 
@@ -24,6 +22,15 @@ type Ticket struct {
 	line    *line // nil once the call has left
 	element *list.Element
 	began   time.Time // zero while the call waits
+	start   start
+}
+
+// A demand is what a call needs, and by when.
+type demand struct {
+	cost    int
+	ordered bool   // see Call.Ordered
+	key     uint64 // see Call.KeyHash
+	timeLimit
 }
 
 // Leave ends the call, and says whether it was answered. Only the first Leave has an effect.
@@ -41,23 +48,25 @@ func (t *Ticket) leaveLocked(answered bool) {
 		return
 	}
 	q, l, now := t.queue, t.lane, time.Now()
-	if answered {
+	expired, ran := t.timeLeft(now) <= 0, !t.began.IsZero()
+	switch {
+	case answered:
 		l.succeed(now)
 		q.flood.succeeded++
-		l.answers.add(t, now, q.policy.patience)
 		if !t.continues {
 			l.finished += int64(t.cost)
 		}
-		q.window.round.busy = q.window.round.busy || q.scheduler.busy(now)
-		q.window.observe(q.policy, now, now.Sub(t.began), t.cost)
-	} else if t.timeLeft(now) <= 0 {
-		l.strained.record(now, t.timeout)
-		q.window.wasEmpty = false // The next success may show an outage rather than a distance.
-		if l.answers.late >= queueingAnswers {
-			l.timeouts.add(1)
+		q.window.observe(now, now.Sub(t.began), t.start.shared, q.policy.least(t.cost))
+		if !expired { // A stream may outlast its timeout.
+			l.answer(t, now)
 		}
-	} else if t.began.IsZero() || t.began.Sub(t.arrived) > now.Sub(t.began) { // The call has mostly waited.
-		l.giveUp(now.Sub(t.arrived))
+	case expired:
+		l.strained.record(now, t.timeout)
+	case !ran:
+		l.giveUp(now, now.Sub(t.arrived))
+	}
+	if ran && !answered {
+		l.drop(t, now)
 	}
 	t.moveTo(nil)
 	q.dispatchLocked(l, now)
@@ -88,7 +97,7 @@ func (t *Ticket) count(sign int) {
 	switch t.line {
 	case &t.lane.running:
 		t.queue.running += sign * t.cost
-	case &t.lane.waiting, &t.lane.late:
+	case &t.lane.waiting, &t.lane.pressed, &t.lane.late:
 		t.queue.waiting += sign
 	}
 }

@@ -43,7 +43,7 @@ func (w Waiters) sheds(lock LaneID, timeout time.Duration) bool {
 	if l == nil || l.waiting.cost < minWaiters {
 		return false
 	}
-	return l.sheds(time.Now(), 0, l.waiting.cost, timeout)
+	return l.sheds(time.Now(), 0, l.waiting.cost, timeout, timeout/lockWait)
 }
 
 // Join records a waiter until leave is called. The returned context ends with ErrOverloaded as its
@@ -61,7 +61,7 @@ func (w Waiters) Join(ctx context.Context, lock LaneID, holder uint64) (_ contex
 		l.holder = holder
 		l.move(time.Now())
 	}
-	t := q.newTicket(l, 1, limit)
+	t := q.newTicket(l, demand{cost: 1, timeLimit: limit})
 	t.wake = func() { cancel(q.errRefused) }
 	t.moveTo(&l.waiting)
 	return ctx, func(granted bool) {
@@ -92,7 +92,7 @@ func (w Waiters) leave(t *Ticket, granted bool) {
 		l.served++
 		l.succeed(now)
 	} else if t.timeLeft(now) <= 0 {
-		l.giveUp(t.timeout)
+		l.giveUp(now, t.timeout)
 		known := l.overloaded.covers(now, t.timeout)
 		if l.givenUp.many() && l.expire(t, now) && !known {
 			w.thinLocked(l, now)

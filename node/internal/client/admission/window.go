@@ -1,121 +1,79 @@
 package admission
 
-import (
-	"cmp"
-	"time"
-)
+import "time"
 
 const (
 	// A round lasts for the mean delay of its calls, within these bounds.
 	minRound, maxRound = 10 * time.Millisecond, time.Second
-	// tolerance is the queueing delay that is acceptable even if calls are very fast.
-	tolerance = 25 * time.Millisecond
-	// staleAfter is the idle time after which the measurements begin anew.
-	staleAfter = 2 * maxRound
-	// burstInterval is the time for each small call at the rate for which a calm queue keeps room.
-	// With distant nodes, a limit that had to grow first would cost a burst several round trips.
-	burstInterval = 25 * time.Microsecond
+	// maxLimit bounds both what the calls need and the growth beyond that.
+	maxLimit = 8192
+	// Large copies get 32 MiB of room a second, up to 16 MiB.
+	largeInterval, maxLargeGrowth = 250 * time.Microsecond, 2048
 )
 
-// A window adapts the limit on running calls. If more calls at once take hardly longer, the delay
-// comes from disks or distance, and the limit grows. Otherwise the calls only queue up elsewhere.
+// A window limits the running calls of a queue, in order to protect the node's processors and memory.
 type window struct {
-	limit    int
-	round    round
-	wasEmpty bool // no call has succeeded since the queue was last empty
-	// Only rounds within the lowest limit show delays without queueing. light has their mean delay.
-	// distance has their shortest delay, if the processors were idle too.
-	light, distance lowest
+	needed                     int           // twice the cost that runs at the current rate without queueing
+	light                      time.Duration // the mean delay of a round within the policy's limit
+	grown                      time.Duration // how long calls have waited beside idle processors
+	grownAt, busyAt, busySince time.Time
+	round                      round
 }
 
-// lowest has the last two measurements. The lower counts, because the other may include a failover.
-type lowest [2]time.Duration
-
-func (l *lowest) add(d time.Duration) { *l = lowest{d, l[0]} }
-func (l *lowest) get() time.Duration  { return min(l[0], l[1]) }
-
-// A round has the measurements between two changes of the limit.
+// A round has the sums over the successful calls between two changes of the window.
 type round struct {
 	began          time.Time
-	calls          int
-	total, fastest time.Duration
-	peak           int  // the highest cost that ran at once
-	limited        bool // a call had to wait
-	busy           bool // the processors were busy
-	refused        bool // a call was refused
-	flooded        bool // see flood
+	calls, running int
+	took           time.Duration
+	refused        bool // refused calls lengthen all delays
 }
 
-func (r round) mean() time.Duration { return r.total / time.Duration(max(r.calls, 1)) }
-
-// observe records the delay of a successful call.
-func (w *window) observe(p Policy, now time.Time, delay time.Duration, cost int) {
+// observe records a successful call, and the cost that ran when it began.
+func (w *window) observe(now time.Time, took time.Duration, running, least int) {
 	r := &w.round
 	r.calls++
-	r.total += delay
-	small := delay / time.Duration(1+cost/3) // A large call is slow at any distance.
-	r.fastest = min(cmp.Or(r.fastest, small), small)
-	if w.wasEmpty && !r.busy {
-		w.observeFirst(p, now, delay, small)
-	}
-	w.wasEmpty = false
-	if now.Sub(r.began) < min(max(r.mean(), minRound), maxRound) {
+	r.running += running
+	r.took += took
+	mean := max(r.took/time.Duration(r.calls), 1)
+	if now.Sub(r.began) < min(max(mean, minRound), maxRound) {
 		return
 	}
-	if w.limit == p.minLimit || r.peak <= p.minLimit || r.mean() < w.light.get() {
-		w.light.add(r.mean())
+	running = r.running / r.calls
+	if running <= least && !r.refused || mean < w.light {
+		w.light = mean
 	}
-	calm := r.peak <= p.minLimit && !r.limited
-	if p.serial { // Even a few calls queue up, so a round only supplies a missing measurement.
-		calm = w.distance.get() == 0
-	}
-	showsDistance := calm && !r.busy && r.calls > 1
-	if showsDistance || r.fastest < w.distance.get() {
-		w.distance.add(r.fastest)
-	}
-	next := w.nextLimit(p)
-	// Refused calls lengthen all delays, so even a light round may mislead. An entity gets slower with
-	// each call in progress.
-	if r.refused || p.serial {
-		next = min(next, w.ceiling(p))
-	}
-	if r.flooded { // The delays come from the newcomers. A lower limit would only make the batches smaller.
-		next = w.ceiling(p)
-	}
-	w.limit = min(max(next, p.minLimit), p.maxLimit)
+	w.needed = min(int(2*float64(running)*float64(w.light)/float64(mean)), maxLimit)
 	w.round = round{began: now}
 }
 
-// observeFirst records a call that had no other calls ahead, and makes room for a burst behind it.
-func (w *window) observeFirst(p Policy, now time.Time, delay, small time.Duration) {
-	w.distance.add(small)
-	if !w.round.limited {
-		return
+// noteBusy pauses the growth for as long as the processors have been busy on and off, up to maxRound.
+// The probes often miss that another process has the processors.
+func (w *window) noteBusy(now time.Time) {
+	if now.Sub(w.busyAt) > maxRound {
+		w.busySince = now
 	}
-	if now.Sub(w.round.began)-delay > staleAfter {
-		w.light, w.distance = lowest{delay, delay}, lowest{small, small}
-	}
-	w.limit = min(max(w.limit, w.burst(p)), p.maxLimit)
+	w.busyAt = now
 }
 
-func (w *window) ceiling(p Policy) int {
-	return max(p.perProcessor*processors(), w.burst(p))
-}
-
-func (w *window) burst(p Policy) int {
-	if p.serial { // One entity serves far fewer calls than a node.
-		return int(w.distance.get() / (4 * burstInterval))
+// limitLocked returns the cost that may run if a call is to begin.
+func (q *Queue) limitLocked(l *lane, cost int, now time.Time) int {
+	w, p, delay := &q.window, q.policy, q.scheduler.delay(now)
+	// A short wait for a processor hardly matters to a small call that takes long anyway.
+	if delay > min(w.light/8, busyMemory) || delay > 0 && (p.isLarge(cost) || l.limited.recent(now)) {
+		w.noteBusy(now)
 	}
-	return int(w.distance.get() / burstInterval)
-}
-
-func (w *window) nextLimit(p Policy) int {
-	if !w.round.limited {
-		return max(p.calmLimit, w.burst(p), min(w.limit, 2*w.round.peak))
+	paused := now.Sub(w.busyAt) <= min(w.busyAt.Sub(w.busySince), maxRound)
+	slowsDown := p.serial && l.limited.recent(now) // An entity gets slower with each call.
+	switch {
+	case paused, slowsDown, q.running <= p.least(cost)/2 && q.waiting == 0:
+		w.grown = 0
+	case q.waiting > 0:
+		w.grown += min(max(now.Sub(w.grownAt), 0), dispatchInterval)
 	}
-	// Under load, a write waits for the entry in flight and then for its own. Reaching a distant owner
-	// takes a third round trip.
-	target := max(2*w.light.get(), 3*w.distance.get()) + tolerance
-	factor := float64(target) / float64(max(w.round.mean(), 1))
-	return int(float64(w.limit) * min(max(factor, 0.6), 1.5))
+	w.grownAt = now
+	growth := cost * int(min(w.grown/p.growth, maxLimit))
+	if p.isLarge(cost) {
+		growth = int(min(w.grown/largeInterval, maxLargeGrowth))
+	}
+	return max(w.needed, p.least(cost)) + growth
 }
