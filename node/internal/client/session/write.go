@@ -41,13 +41,17 @@ func (m *Manager) Write(ctx context.Context, v View, what string, op *fsmpb.Op) 
 	}
 	defer pending.writes.Return(1)
 	size := op.SizeVT()
-	// TryAcquire comes first, because Acquire makes ctx allocate its channel.
-	if !pending.writeBytes.TryAcquire(int64(size)) && pending.writeBytes.Acquire(ctx, int64(size)) != nil {
-		full := m.refuse(base.MaxPendingBytes>>20, "MiB of pending writes")
-		return nil, fmt.Errorf("%s: %w: %w", what, full, context.Cause(ctx))
-	}
-	defer pending.writeBytes.Release(int64(size))
+	fits := pending.writeBytes.TryAcquire(int64(size))
 	ticket, err := m.admit(ctx, v, admission.Call{Cost: writeCost(op, size), KeyHash: xxhash.Sum64(keyOf(op))})
+	if exempt := ticket == nil && err == nil; exempt && !fits { // Admission bounds the copies of all other writes.
+		err = pending.writeBytes.Acquire(ctx, int64(size))
+		fits = err == nil
+	}
+	if fits {
+		defer pending.writeBytes.Release(int64(size))
+	} else if err != nil && ctx.Err() != nil && !errors.Is(err, base.ErrOverloaded) {
+		err = fmt.Errorf("%w: %w", m.refuse(base.MaxPendingBytes>>20, "MiB of pending writes"), context.Cause(ctx))
+	}
 	if err != nil {
 		return nil, admission.Wrap(what, string(keyOf(op)), err)
 	}
