@@ -6,8 +6,17 @@ import (
 	"testing"
 )
 
-// DrainAbandoned reaches the peers if the record has room, and never makes a record too large.
-func TestRecord_DrainAbandoned(t *testing.T) {
+// An advisory field reaches the peers if the record has room, and never makes a record too large.
+func TestRecord_AdvisoryFields(t *testing.T) {
+	for name, field := range map[string]func(*versionedRecord) *bool{
+		"DrainAbandoned":  func(r *versionedRecord) *bool { return &r.DrainAbandoned },
+		"KeepsSuccessors": func(r *versionedRecord) *bool { return &r.KeepsSuccessors },
+	} {
+		t.Run(name, func(t *testing.T) { wantAdvisory(t, field) })
+	}
+}
+
+func wantAdvisory(t *testing.T, field func(*versionedRecord) *bool) {
 	var kept, dropped bool
 	for size := range MaxRecord {
 		rec := fullRecord()
@@ -17,7 +26,7 @@ func TestRecord_DrainAbandoned(t *testing.T) {
 		if _, err := encodeRecord(rec); err != nil {
 			break
 		}
-		rec.DrainAbandoned = true
+		*field(&rec) = true
 		b, err := encodeRecord(rec)
 		if err != nil {
 			t.Fatalf("with %d bytes of tags: %v", size, err)
@@ -26,7 +35,7 @@ func TestRecord_DrainAbandoned(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		kept, dropped = kept || got.DrainAbandoned, dropped || !got.DrainAbandoned
+		kept, dropped = kept || *field(&got), dropped || !*field(&got)
 	}
 	if !kept || !dropped {
 		t.Errorf("got kept = %v and dropped = %v, want both at some size", kept, dropped)
