@@ -57,7 +57,7 @@ func ExamplePool_Own() {
 				return errors.New("no tenant was synced") // Own retries.
 			}
 			select {
-			case <-time.After(time.Second):
+			case <-time.After(time.Minute):
 			case <-ctx.Done():
 				return nil
 			}
