@@ -85,7 +85,8 @@ func (l *lane) predict(now time.Time) {
 		return
 	}
 	growth := min(float64(l.begun())/float64(n.cost), rise, backlogRise)
-	if n.calls >= minEvidence && n.took > l.light/2*3 && float64(n.took)*math.Pow(growth, 3) > float64(n.timeout) {
+	forecast := float64(n.took) * growth * growth * growth
+	if n.calls >= minEvidence && n.took > l.light/2*3 && forecast > float64(n.timeout) {
 		l.backedUp.record(now, n.timeout)
 	}
 	if t := cmp.Or(l.waiting.first(), l.late.first()); t != nil && l.showsOverload(t, now) {

@@ -147,7 +147,7 @@ func (o *owner) work() {
 		time.Sleep(takes)
 		for _, r := range taken {
 			close(r.done)
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 		}
 		time.Sleep(10 * time.Microsecond)
 	}
