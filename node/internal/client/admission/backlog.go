@@ -121,7 +121,7 @@ func (l *lane) judge(d demand, now time.Time) (waits, yields bool) {
 	timeout, waited := l.timeoutOf(d, now), now.Sub(d.arrived)
 	left, n := timeout-waited, l.newest
 	switch {
-	case l.begun() == 0, l.keys.isBystander(d.key):
+	case l.begun() < l.unjudged, l.keys.isBystander(d.key):
 	case l.limited.covers(now, timeout/8): // Patient calls would otherwise fill the owner's queue.
 		target := l.target(timeout)
 		full := l.begun() > n.within(min(target, max(left/8*7, min(left, 2*l.light))))

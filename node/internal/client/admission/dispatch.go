@@ -20,6 +20,8 @@ func (q *Queue) hasRoomLocked(l *lane, d demand, now time.Time) bool {
 		return false
 	case l.running.cost == 0, excess <= 0, q.sharedLocked(l)+d.cost <= limit:
 		return true
+	case l.runsHandlers && l.movedAt.IsZero() && !q.scheduler.busy(now): // Nothing says yet that the handler is fast.
+		return true
 	}
 	// Handlers that merely take long need no processor.
 	return excess <= l.overdue.cost && q.waiting < crowdWaiters && !l.overloaded.recent(now)

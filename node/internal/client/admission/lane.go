@@ -11,6 +11,7 @@ import (
 type lane struct {
 	id           LaneID
 	runsHandlers bool
+	unjudged     int // see Policy
 	forecast
 	backlog
 

@@ -15,6 +15,8 @@ type Policy struct {
 	limit  int
 	growth time.Duration // makes room for one more call while the processors are idle
 	copies bool          // a running call has a copy of its data
+	// unjudged is the cost that a lane may run whatever its backlog. An entity's holder sheds a short queue better.
+	unjudged int
 	// patience is set for calls that run the user's code, which may block for any time, or wait for
 	// another call. A call that has run for this long is overdue, and no longer counts.
 	patience time.Duration
@@ -39,12 +41,12 @@ func ForShards(what string) Policy {
 
 // ForHandlers returns the policy for requests that run a handler of the user.
 func ForHandlers(what string) Policy {
-	return Policy{what: what, limit: 32 * processors(), growth: 25 * time.Microsecond, patience: 100 * time.Millisecond}
+	return Policy{what: what, limit: 32 * processors(), growth: 25 * time.Microsecond, unjudged: 64, patience: 100 * time.Millisecond}
 }
 
 // ForEntities returns the policy for the calls to each single entity, which accepts maxCalls at once.
 func ForEntities(maxCalls int) Policy {
-	return Policy{what: "calls to the entity", limit: 128, growth: time.Millisecond, serial: true, maxLane: maxCalls}
+	return Policy{what: "calls to the entity", limit: 128, growth: time.Millisecond, unjudged: 64, serial: true, maxLane: maxCalls}
 }
 
 // A LaneID identifies calls that make progress together.

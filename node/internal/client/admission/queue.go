@@ -174,7 +174,7 @@ func (q *Queue) laneLocked(id LaneID) *lane {
 	if l == nil {
 		l = new(lane)
 	}
-	*l = lane{id: id, runsHandlers: q.policy.patience > 0}
+	*l = lane{id: id, runsHandlers: q.policy.patience > 0, unjudged: max(q.policy.unjudged, 1)}
 	q.lanes[id] = l
 	return l
 }
