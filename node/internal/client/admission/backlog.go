@@ -57,7 +57,9 @@ func (l *lane) drop(t *Ticket, now time.Time) {
 	if t.timeLeft(now) > 0 && (hadEnoughTime || ran < lasted/2) {
 		l.giveUp(now, lasted)
 	}
-	mostFailed := l.dropped-t.start.dropped > max(t.start.cost*3/5, minBacklog*t.cost)
+	dropped, answered := l.dropped-t.start.dropped, l.answered-t.start.answered
+	// A long call sees many more calls end than were ahead.
+	mostFailed := dropped > max(t.start.cost*3/5, answered*3/2, minBacklog*t.cost)
 	if !hadEnoughTime || !mostFailed {
 		return
 	}
