@@ -48,11 +48,12 @@ func (b *backlog) queues(timeout time.Duration) bool {
 }
 
 // drop records a running call that has ended without an answer. Long polls do that by design, so a
-// handler's call counts only if the answers have slowed down too.
+// handler's call counts only if the answers have slowed down too, and all alike, as they do in a queue.
 func (l *lane) drop(t *Ticket, now time.Time) {
 	l.dropped += t.cost
 	ran, lasted := now.Sub(t.began), now.Sub(t.arrived)
-	answersWereLate := slices.Min(l.delays[:]) > ran/2
+	fastest, slowest := slices.Min(l.delays[:]), slices.Max(l.delays[:])
+	answersWereLate := fastest > ran/2 && (!l.runsHandlers || fastest >= slowest/4*3)
 	hadEnoughTime := ran >= l.newest.took/8*7 && (answersWereLate || !l.runsHandlers)
 	if t.timeLeft(now) > 0 && (hadEnoughTime || ran < lasted/2) {
 		l.giveUp(now, lasted)

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -295,5 +296,45 @@ func TestSweep_Overloads(t *testing.T) {
 		case y.goodput() < m.run(t, seed, false).goodput():
 			t.Error("more calls succeeded without admission")
 		}
+	})
+}
+
+// Handlers that need no common resource differ in length, and some clients leave early. That is no overload.
+func TestSweep_UnequalHandlers(t *testing.T) {
+	sweep(t, func(t *testing.T, seed uint64) {
+		synctest.Test(t, func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 3))
+			median := time.Duration(20+random.IntN(800)) * time.Millisecond
+			spread, leaving := 0.3+random.Float64(), []float64{0, 0.2, 0.4, 0.6, 0.8}[seed%5]
+			gap := median / time.Duration(30+random.IntN(300))
+			q := New(ForHandlers("calls"), &base.Refusals{})
+			var callers sync.WaitGroup
+			var fitting, lost atomic.Int64
+			for range 5000 {
+				takes := time.Duration(float64(median) * math.Exp(spread*random.NormFloat64()))
+				timeout := median * []time.Duration{4, 10, 40}[random.IntN(3)]
+				leaves := random.Float64() < leaving
+				callers.Go(func() {
+					ctx, cancel := context.WithTimeout(t.Context(), timeout)
+					defer cancel()
+					ticket, err := q.Enter(ctx, Call{Cost: 1, KeyHash: rand.Uint64()})
+					inTime := err == nil && syncx.Sleep(ctx, takes)
+					ticket.Leave(inTime && !leaves)
+					if takes < timeout {
+						fitting.Add(1)
+					}
+					if takes < timeout && !inTime {
+						lost.Add(1)
+					}
+				})
+				time.Sleep(time.Duration(random.ExpFloat64() * float64(gap)))
+			}
+			callers.Wait()
+			time.Sleep(2 * time.Second)
+			if lost.Load()*200 > fitting.Load() {
+				t.Errorf("lost %d of %d calls, want at most 0.5%% (median %v, spread %.1f, gap %v, %.0f%% leave)",
+					lost.Load(), fitting.Load(), median, spread, gap, 100*leaving)
+			}
+		})
 	})
 }
