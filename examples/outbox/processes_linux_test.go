@@ -103,23 +103,28 @@ func freeAddress(t *testing.T) string {
 
 type process struct {
 	*procs.Process
-	exit error // set once the process is gone
+	logFile string
+	exit    error // set once the process is gone
 }
 
 // startProcess passes the spans that the process prints to hear.
 func startProcess(t *testing.T, name string, hear func(span), binary string, args ...string) *process {
-	p, logFile := &process{}, filepath.Join(t.TempDir(), "log")
+	p := &process{logFile: filepath.Join(t.TempDir(), "log")}
 	var err error
-	p.Process, err = procs.Start(name, logFile, binary, args, hear, func(err error) { p.exit = err })
+	p.Process, err = procs.Start(name, p.logFile, binary, args, hear, func(err error) { p.exit = err })
 	must(t, err)
 	t.Cleanup(func() {
 		p.End(0)
 		if t.Failed() {
-			log, _ := os.ReadFile(logFile)
-			t.Logf("log of %s:\n%s", name, log)
+			t.Logf("log of %s:\n%s", name, p.log())
 		}
 	})
 	return p
+}
+
+func (p *process) log() string {
+	log, _ := os.ReadFile(p.logFile)
+	return string(log)
 }
 
 func (p *process) stop(signal os.Signal) error {

@@ -67,3 +67,16 @@ func TestGuide_Sharding(t *testing.T) {
 		t.Errorf("%s: got the plan %v, want the index", query, plan)
 	}
 }
+
+// A shard without customers does not hide a release whose writes fail.
+func TestGuide_ShardingWithoutCustomers(t *testing.T) {
+	t.Parallel()
+	db := newDatabase(t)
+	page, _, _ := strings.Cut(readGuide(t, "sharding.md"), "## Calling the owner")
+	program := buildGuide(t, strings.Replace(shardingMain, "range 200", "range 0", 1)+blocks(page, "go"))
+	_, err := db.pool.Exec(t.Context(), blocks(page, "sql")+"ALTER TABLE customers DROP billed")
+	must(t, err)
+
+	p := startProcess(t, "billing", func(span) {}, "env", "-i", "DATABASE="+db.dsn, program, "--dev", "--http=127.0.0.1:0", "--listen=127.0.0.1:0")
+	await(t, "a callback to fail", func() bool { return strings.Contains(p.log(), "callback of Own failed") }, p)
+}
