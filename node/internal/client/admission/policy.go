@@ -15,6 +15,8 @@ type Policy struct {
 	limit  int
 	growth time.Duration // makes room for one more call while the processors are idle
 	copies bool          // a running call has a copy of its data
+	// largeLimit replaces limit for large copies.
+	largeLimit int
 	// unjudged is the cost that a lane may run whatever its backlog. An entity's holder sheds a short queue better.
 	unjudged int
 	// patience is set for calls that run the user's code, which may block for any time, or wait for
@@ -26,17 +28,26 @@ type Policy struct {
 
 func (p Policy) isLarge(cost int) bool { return p.copies && cost > 2 }
 
-// least returns the cost that may always run. Large calls fill an entry sooner.
+// least returns the cost that may always run.
 func (p Policy) least(cost int) int {
 	if p.isLarge(cost) {
-		return p.limit / 3
+		return p.largeLimit
 	}
 	return p.limit
 }
 
 // ForShards returns the policy for requests that a shard's owner answers by itself.
 func ForShards(what string) Policy {
-	return Policy{what: what, limit: 128 * processors(), growth: 25 * time.Microsecond, copies: true}
+	limit := 128 * processors()
+	// Large calls fill an entry sooner.
+	return Policy{what: what, limit: limit, largeLimit: limit / 3, growth: 25 * time.Microsecond, copies: true}
+}
+
+// ForPages returns the policy for the pages of listings, which are large but fill no entry.
+func ForPages() Policy {
+	p := ForShards("listings")
+	p.largeLimit = p.limit
+	return p
 }
 
 // ForHandlers returns the policy for requests that run a handler of the user.

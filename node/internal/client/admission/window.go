@@ -9,6 +9,8 @@ const (
 	maxLimit = 8192
 	// Large copies get 32 MiB of room a second, up to 16 MiB.
 	largeInterval, maxLargeGrowth = 250 * time.Microsecond, 2048
+	// serialInterval is the least time between the calls that a busy node sends to one entity.
+	serialInterval = 200 * time.Microsecond
 )
 
 // A window limits the running calls of a queue, in order to protect the node's processors and memory.
@@ -75,5 +77,9 @@ func (q *Queue) limitLocked(l *lane, cost int, now time.Time) int {
 	if p.isLarge(cost) {
 		growth = int(min(w.grown/largeInterval, maxLargeGrowth))
 	}
-	return max(w.needed, p.least(cost)) + growth
+	needed := w.needed
+	if p.serial && paused {
+		needed = min(needed, int(w.light/serialInterval))
+	}
+	return max(needed, p.least(cost)) + growth
 }

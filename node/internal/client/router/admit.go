@@ -31,7 +31,7 @@ func newQueues(refusals *base.Refusals) queues {
 	return queues{
 		writes: admission.New(admission.ForShards("writes"), refusals),
 		reads:  admission.New(admission.ForShards("reads"), refusals),
-		pages:  admission.New(admission.ForShards("listings"), refusals),
+		pages:  admission.New(admission.ForPages(), refusals),
 	}
 }
 
