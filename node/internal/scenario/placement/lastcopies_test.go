@@ -24,10 +24,15 @@ func (f *fleet) countWarnings(text string) int {
 	return strings.Count(strings.Join(f.warnings, ""), text)
 }
 
+// running returns the nodes that have not stopped.
+func (f *fleet) running() []int {
+	return slices.DeleteFunc(harness.Others(f.Cluster), func(i int) bool { return f.Node(i) == nil })
+}
+
 // replaceAll stops all running nodes with a timeout of two minutes, and starts as many new nodes after the delay.
 // The first new node has a head start.
 func (f *fleet) replaceAll(delay, headStart time.Duration) (added []int) {
-	old := slices.DeleteFunc(harness.Others(f.Cluster), func(i int) bool { return f.Node(i) == nil })
+	old := f.running()
 	var stops sync.WaitGroup
 	for _, i := range old {
 		stops.Go(func() { // Stops with the timeout.
@@ -49,7 +54,8 @@ func (f *fleet) replaceAll(delay, headStart time.Duration) (added []int) {
 	return added
 }
 
-// All ephemeral nodes stop together. They say why they wait, and late replacements get all data.
+// All ephemeral nodes stop together. They say why they wait, and late replacements get all data. If the
+// planner hears of some stops before others, it moves the copies to fewer nodes, and only those nodes wait.
 func TestShutdown_LastCopiesAwaitReplacements(t *testing.T) {
 	for name, tt := range map[string]struct {
 		nodes            int
@@ -62,10 +68,12 @@ func TestShutdown_LastCopiesAwaitReplacements(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			runFleet(t, fleetOptions{nodes: tt.nodes, ephemeral: true}, func(t *testing.T, f *fleet) {
+				waiting := make(chan int, 1)
+				time.AfterFunc(tt.delay-time.Second, func() { waiting <- len(f.running()) })
 				f.replaceAll(tt.delay, tt.headStart)
 				f.wantIntact()
-				if got := f.countWarnings(replacementWarning); got != tt.nodes {
-					t.Errorf("got %d warnings with %q, want %d", got, replacementWarning, tt.nodes)
+				if got, want := f.countWarnings(replacementWarning), <-waiting; got != want || want == 0 {
+					t.Errorf("got %d warnings with %q, want one from each of the %d waiting nodes", got, replacementWarning, want)
 				}
 			})
 		})
