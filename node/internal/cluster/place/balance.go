@@ -133,8 +133,12 @@ func (p *plan) relieves(a, b int) bool {
 // whose preferred owner it is, and otherwise one whose preferred owner it is not. One interruption
 // then does the work of two.
 func (p *plan) suits(from, s, a, t, b int) bool {
-	firstEvensOwners := (p.shards[s].nodes[0] == from) == (p.excess(from)-p.excess(a) > p.ownerWeight)
-	secondEvensOwners := (p.shards[t].nodes[0] == from) == (p.excess(from)-p.excess(b) > p.ownerWeight)
+	carriesWork := func(shard int) bool {
+		nodes := p.shards[shard].nodes
+		return nodes[0] == from && p.shared(shard, nodes)
+	}
+	firstEvensOwners := carriesWork(s) == (p.excess(from)-p.excess(a) > p.ownerWeight)
+	secondEvensOwners := carriesWork(t) == (p.excess(from)-p.excess(b) > p.ownerWeight)
 	if firstEvensOwners != secondEvensOwners {
 		return firstEvensOwners
 	}

@@ -71,6 +71,29 @@ func TestNext_RandomIdleNodes(t *testing.T) {
 	}
 }
 
+// A worker that joins the only working zone gets its share of the work, whichever shards the hash prefers.
+func TestNext_SecondWorkerInZone(t *testing.T) {
+	for shards := 2; shards <= 8; shards++ {
+		for name := range 20 {
+			c := newSpread(3, 3, shards+1)
+			c.Nodes[1].Idle, c.Nodes[2].Idle = true, true
+			c.settle(t)
+			second := Node{ID: fmt.Sprint("second", name), Zone: c.Nodes[0].Zone, Weight: c.Nodes[0].Weight}
+			c.Nodes = append(c.Nodes, second)
+			c.settle(t)
+			owned := 0
+			for _, s := range c.Shards[1:] {
+				if s.Nodes[0] == second.ID {
+					owned++
+				}
+			}
+			if owned < shards/2 {
+				t.Errorf("%s owns %d of %d shards, want half", second.ID, owned, shards)
+			}
+		}
+	}
+}
+
 // The user shards are divided evenly, whichever node owns the system shard.
 func TestNext_SystemShardIsNoWork(t *testing.T) {
 	for nodes := 3; nodes <= 12; nodes++ {
