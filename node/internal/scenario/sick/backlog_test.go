@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -46,6 +47,7 @@ func TestDisk_CompactionBacklog(t *testing.T) {
 			began := time.Now()
 			for shard := 2; shard <= shards; shard++ {
 				harness.MustPut(t, n.ShardAt(shard), "large", string(value))
+				synctest.Wait() // On one processor, writes that take no time could starve the flushes.
 			}
 			return time.Since(began)
 		}
