@@ -133,13 +133,14 @@ func (p *plan) relieves(a, b int) bool {
 // whose preferred owner it is, and otherwise one whose preferred owner it is not. One interruption
 // then does the work of two.
 func (p *plan) suits(from, s, a, t, b int) bool {
-	carriesWork := func(shard int) bool {
+	evensOwners := func(shard, to int) bool {
 		nodes := p.shards[shard].nodes
-		return nodes[0] == from && p.shared(shard, nodes)
+		carriesWork := nodes[0] == from && p.shared(shard, nodes)
+		ownsMore := p.excess(from)-p.excess(to) > p.ownerWeight
+		return carriesWork == ownsMore
 	}
-	firstEvensOwners := carriesWork(s) == (p.excess(from)-p.excess(a) > p.ownerWeight)
-	secondEvensOwners := carriesWork(t) == (p.excess(from)-p.excess(b) > p.ownerWeight)
-	if firstEvensOwners != secondEvensOwners {
+	firstEvensOwners := evensOwners(s, a)
+	if firstEvensOwners != evensOwners(t, b) {
 		return firstEvensOwners
 	}
 	return p.cost(s, a) < p.cost(t, b)

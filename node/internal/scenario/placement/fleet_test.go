@@ -126,10 +126,15 @@ func (f *fleet) awaitProbe(i int) {
 	f.Await("/readyz", harness.Throttle(func() bool { return f.ready(i) }))
 }
 
+// running returns the nodes that have not stopped, except the given nodes.
+func (f *fleet) running(except ...int) []int {
+	return slices.DeleteFunc(harness.Others(f.Cluster, except...), func(i int) bool { return f.Node(i) == nil })
+}
+
 // splitByReplica returns the running nodes that have a replica of shard 1, and the other nodes.
 func (f *fleet) splitByReplica() (with, without []int) {
 	with = f.Replicas(1)
-	return with, slices.DeleteFunc(harness.Others(f.Cluster, with...), func(i int) bool { return f.Node(i) == nil })
+	return with, f.running(with...)
 }
 
 // keepWriting writes to every shard through node i until stop is called. No write may fail.

@@ -4,7 +4,6 @@ package placement_test
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -22,11 +21,6 @@ func (f *fleet) countWarnings(text string) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return strings.Count(strings.Join(f.warnings, ""), text)
-}
-
-// running returns the nodes that have not stopped.
-func (f *fleet) running() []int {
-	return slices.DeleteFunc(harness.Others(f.Cluster), func(i int) bool { return f.Node(i) == nil })
 }
 
 // replaceAll stops all running nodes with a timeout of two minutes, and starts as many new nodes after the delay.

@@ -103,10 +103,6 @@ func (o *operator) seconds(least, most int) time.Duration {
 
 func (o *operator) pause(least, most int) { time.Sleep(o.seconds(least, most)) }
 
-func (o *operator) running() []int {
-	return slices.DeleteFunc(harness.Others(o.Cluster), func(i int) bool { return o.Node(i) == nil })
-}
-
 // pick returns the running nodes in random order.
 func (o *operator) pick() []int {
 	if len(o.running()) == 0 {
