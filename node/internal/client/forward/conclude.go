@@ -9,8 +9,8 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/client/forward/hop"
+	"github.com/oarlock/oarlock/node/internal/client/forward/httpproxy"
 	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
-	"github.com/oarlock/oarlock/node/internal/client/forward/legacy"
 )
 
 // conclude ends a request that has not run on this node.
@@ -65,7 +65,7 @@ func (s *search) logFailure(cause error) {
 		s.rt.Log.Warn("refusing requests because too many wait to be forwarded", "err", cause)
 		return
 	}
-	if errors.Is(cause, legacy.ErrPortClosed) {
+	if errors.Is(cause, httpproxy.ErrPortClosed) {
 		s.rt.DirectLog.Warn("cannot forward a request", "err", cause)
 		return
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/client/admission"
 	"github.com/oarlock/oarlock/node/internal/client/forward/hop"
+	"github.com/oarlock/oarlock/node/internal/client/forward/httpproxy"
 	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
-	"github.com/oarlock/oarlock/node/internal/client/forward/legacy"
 	"github.com/oarlock/oarlock/node/internal/client/forward/shared"
 	"github.com/oarlock/oarlock/node/internal/client/retry"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
@@ -60,7 +60,7 @@ type search struct {
 type visit struct {
 	round      int // of the last attempt
 	err        error
-	correction legacy.Correction
+	correction httpproxy.Correction
 	timedOut   bool
 }
 
@@ -111,7 +111,7 @@ func (s *search) run() (last hop.Result, local bool) {
 			return result, false
 		}
 		err := result.Err
-		if !errors.Is(err, base.ErrOverloaded) && !errors.Is(err, legacy.ErrPortClosed) {
+		if !errors.Is(err, base.ErrOverloaded) && !errors.Is(err, httpproxy.ErrPortClosed) {
 			s.record(node, result)
 			node, err = s.next(result.Hint, moved)
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/client/admission"
 	"github.com/oarlock/oarlock/node/internal/client/forward/hop"
-	"github.com/oarlock/oarlock/node/internal/client/forward/legacy"
+	"github.com/oarlock/oarlock/node/internal/client/forward/httpproxy"
 	"github.com/oarlock/oarlock/node/internal/client/forward/shared"
 	"github.com/oarlock/oarlock/node/internal/client/router"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
@@ -22,7 +22,7 @@ type Config struct {
 	Key func(*http.Request) string
 	// Handler serves a request on the key's holder.
 	Handler http.Handler
-	// Tag, Transport and Secured are those of legacy.Config.
+	// Tag, Transport and Secured are those of httpproxy.Config.
 	Tag       string
 	Transport http.RoundTripper
 	Secured   bool
@@ -52,7 +52,7 @@ type Handler struct {
 	*Service
 	cfg      Config
 	queue    *admission.Queue
-	endpoint *legacy.Endpoint
+	endpoint *httpproxy.Endpoint
 	cluster  atomic.Pointer[Cluster] // nil until a request has seen the node in a cluster
 	warning  sync.Once               // of middleware that runs twice
 }
@@ -60,7 +60,7 @@ type Handler struct {
 // NewHandler returns a handler. It warns if this node's tag is invalid.
 func (s *Service) NewHandler(c Config) *Handler {
 	f := &Handler{Service: s, cfg: c, queue: admission.New(admission.ForHandlers("requests"), &s.rt.Refusals)}
-	f.endpoint = s.Legacy.NewEndpoint(legacy.Config{
+	f.endpoint = s.HTTPProxy.NewEndpoint(httpproxy.Config{
 		Tag: c.Tag, Transport: c.Transport, Secured: c.Secured, AnyNode: c.AnyNode,
 		RouteOf: func(ctx context.Context, key string) (*hop.Route, error) {
 			if err := f.awaitCluster(ctx); err != nil {
@@ -95,10 +95,10 @@ func (f *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case !c.isSubrequest(w, r):
 		if c.passedPath.CompareAndSwap(nil, new(r.URL.Path)) {
 			defer c.served.Store(true)
-			r = legacy.RestoreMarks(r)
+			r = httpproxy.RestoreMarks(r)
 		}
 		f.dispatch(w, r, began)
-	case c.passedPath.Load() == nil && legacy.ClusterOf(r) != "":
+	case c.passedPath.Load() == nil && httpproxy.ClusterOf(r) != "":
 		// This may be the forwarded request after all. Its sender repeats it unless this node accepts it.
 		f.dispatch(w, r, began)
 	case !c.repeatsSubrequests(r):
@@ -114,8 +114,8 @@ func (f *Handler) dispatch(w http.ResponseWriter, r *http.Request, began time.Ti
 	switch a := shared.Take(w, r); {
 	case a != nil:
 		f.acceptShared(w, r, a)
-	case legacy.ClusterOf(r) != "":
-		f.acceptLegacy(w, r)
+	case httpproxy.ClusterOf(r) != "":
+		f.acceptProxied(w, r)
 	default:
 		f.start(w, r, began)
 	}
@@ -124,7 +124,7 @@ func (f *Handler) dispatch(w http.ResponseWriter, r *http.Request, began time.Ti
 // start serves a request that no other node has forwarded.
 func (f *Handler) start(w http.ResponseWriter, r *http.Request, began time.Time) {
 	if route := f.route(w, r, ""); route != nil && !f.refuseInFlood(w, r, route, began) {
-		f.deliver(w, withServerLength(legacy.WithoutInternalHeaders(r)), route, began)
+		f.deliver(w, withServerLength(httpproxy.WithoutInternalHeaders(r)), route, began)
 	}
 }
 
@@ -163,7 +163,7 @@ func (f *Handler) acceptShared(w http.ResponseWriter, r *http.Request, a *shared
 	hop.RespondUnavailable(w) // Only middleware sees this, such as an access log.
 }
 
-func (f *Handler) acceptLegacy(w http.ResponseWriter, sent *http.Request) {
+func (f *Handler) acceptProxied(w http.ResponseWriter, sent *http.Request) {
 	a := f.endpoint.Accept(w, sent, f.cluster.Load().ID)
 	if a == nil {
 		return

@@ -9,8 +9,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/client/forward/hop"
+	"github.com/oarlock/oarlock/node/internal/client/forward/httpproxy"
 	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
-	"github.com/oarlock/oarlock/node/internal/client/forward/legacy"
 	"github.com/oarlock/oarlock/node/internal/client/forward/port"
 	"github.com/oarlock/oarlock/node/internal/client/forward/shared"
 	"github.com/oarlock/oarlock/node/internal/client/retry"
@@ -22,8 +22,8 @@ import (
 type Service struct {
 	// Port has the node's listener. The node must run its AcceptLoop.
 	Port *port.Port
-	// Legacy answers the RPCs of its protocol.
-	Legacy *legacy.Service
+	// HTTPProxy answers the RPCs of its protocol.
+	HTTPProxy *httpproxy.Service
 	// Requests tracks the requests in progress.
 	Requests *inflight.Tracker
 
@@ -55,7 +55,7 @@ func NewService(rt *base.Runtime, peers *peer.Client, t transport.Transport, fin
 	}
 	s.receptions.byHeader = map[headerID]*reception{}
 	s.Port = port.New(rt, t, s.server.Serve)
-	s.Legacy = legacy.NewService(rt, peers, s.Port)
+	s.HTTPProxy = httpproxy.NewService(rt, peers, s.Port)
 	s.client = shared.NewClient(rt, s.Port)
 	return s
 }
@@ -70,7 +70,7 @@ func (s *Service) ConfigureServer(server *http.Server) {
 		if shared.Intercept(w, r) {
 			return
 		}
-		r = s.Legacy.RestoreConnection(w, r)
+		r = s.HTTPProxy.RestoreConnection(w, r)
 		if r == nil {
 			return
 		}
@@ -114,5 +114,5 @@ func (s *Service) StopServing() (drain func(context.Context)) {
 
 // IsForwarded reports whether a request claims to come from another node. A client can make that claim.
 func IsForwarded(r *http.Request) bool {
-	return shared.Arrived(r.Context()) || legacy.ClusterOf(r) != ""
+	return shared.Arrived(r.Context()) || httpproxy.ClusterOf(r) != ""
 }

@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"strings"
 
+	"github.com/oarlock/oarlock/node/internal/client/forward/httpproxy"
 	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
-	"github.com/oarlock/oarlock/node/internal/client/forward/legacy"
 )
 
 // A request can reach a Handler with another path than its RequestURI has, for two reasons:
@@ -40,7 +40,7 @@ func (c *reception) isSubrequest(w http.ResponseWriter, r *http.Request) bool {
 // isRecordedSubrequest is isSubrequest for a request without a reception.
 func isRecordedSubrequest(w http.ResponseWriter, r *http.Request) bool {
 	sent, _, _ := strings.Cut(r.RequestURI, "?")
-	return !differsByPrefix(r.URL.EscapedPath(), sent) && legacy.ClusterOf(r) == "" && wraps(w, "*httptest.ResponseRecorder")
+	return !differsByPrefix(r.URL.EscapedPath(), sent) && httpproxy.ClusterOf(r) == "" && wraps(w, "*httptest.ResponseRecorder")
 }
 
 // differsByPrefix reports whether adding a prefix to sent, or stripping a prefix or a final slash from

@@ -56,7 +56,7 @@ func New(rt *base.Runtime, t transport.Transport, serveShared func(net.Conn, *Li
 
 // Dial connects to the listener of the node at addr. It ignores the network.
 func (p *Port) Dial(ctx context.Context, _, addr string) (_ net.Conn, err error) {
-	// Package legacy limits the handshakes in progress, and net/http does not know of this handshake.
+	// Package httpproxy limits the handshakes in progress, and net/http does not know of this handshake.
 	if trace := httptrace.ContextClientTrace(ctx); trace != nil {
 		trace.TLSHandshakeStart()
 		defer func() { trace.TLSHandshakeDone(tls.ConnectionState{}, err) }()

@@ -1,6 +1,6 @@
-// Package legacy forwards each request over an HTTP connection of its own. It serves the nodes that have
-// an HTTP tag, those of release 0.5.0 and earlier, and programs that do not call Node.ConfigureServer.
-// A node has one Service, and an Endpoint for each handler of Forward.
+// Package httpproxy forwards each request over an HTTP connection of its own. It serves every
+// program that does not call Node.ConfigureServer, the nodes that have an HTTP tag, and those of
+// release 0.5.0 and earlier. A node has one Service, and an Endpoint for each handler of Forward.
 //
 // A request goes to the address in the receiver's tag. Without a tag it goes to the receiver's cluster
 // port, which passes the connection to the same HTTP server. Everything else is the same on both paths.
@@ -27,4 +27,4 @@
 // forwarding node therefore asks by RPC before each attempt. The answer only saves attempts, and
 // never admits a request. If the peer cannot be asked, the keys that it has refused share a backoff.
 // A peerLimiter bounds the attempts that a peer has not accepted.
-package legacy
+package httpproxy

@@ -1,4 +1,4 @@
-package legacy
+package httpproxy
 
 import (
 	"fmt"
