@@ -3,9 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"reflect"
-	"runtime"
-	"strings"
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/hold"
@@ -30,11 +27,17 @@ type OwnOptions struct {
 
 	// Name tells this Own call from the others in the log, in the warnings of [Node.Health] and in the
 	// metrics of failures. It is optional, has up to 128 bytes, and does not affect where fn runs.
+	// The name "oarlock/etcdapi" is reserved for the module of that name.
 	Name string
 }
 
 // maxOwnName is the longest OwnOptions.Name, in bytes.
 const maxOwnName = 128
+
+// etcdOwnName marks the Own call of module etcdapi, which is not the program's work and so counts for
+// no probe and no warning about workers. That module uses only the public API, so it cannot mark its
+// context as tasks and entities do. Its released versions contain this name, which must not change.
+const etcdOwnName = "oarlock/etcdapi"
 
 func (o *OwnOptions) validate() error {
 	if o.Max < 0 || o.Max > base.MaxShards {
@@ -174,7 +177,7 @@ func (n *Node) Own(ctx context.Context, opts *OwnOptions, fn func(context.Contex
 		}
 		return nil
 	}
-	if isEtcdCallback(fn) {
+	if opts.Name == etcdOwnName {
 		ctx = base.InBackground(ctx)
 	}
 	set, leave := n.net.fitness.Work.JoinCallbacks(ctx, work.Name{Kind: base.WorkOwn}, work.Shards)
@@ -182,12 +185,4 @@ func (n *Node) Own(ctx context.Context, opts *OwnOptions, fn func(context.Contex
 	return n.workers.Run(ctx, opts.Name, set, opts.Max, userShards, func(ctx context.Context, o *shard.Ownership) error {
 		return fn(ctx, Ownership{o, n})
 	})
-}
-
-// isEtcdCallback reports whether fn belongs to the etcd API, whose call of Own is not the program's work.
-// That module cannot mark its context as tasks and entities do: it must build against releases without the
-// mark, and its released versions run with this package.
-func isEtcdCallback(fn func(context.Context, Ownership) error) bool {
-	name := runtime.FuncForPC(reflect.ValueOf(fn).Pointer()).Name()
-	return strings.HasPrefix(name, "github.com/oarlock/oarlock/node/etcdapi/internal/owner.")
 }

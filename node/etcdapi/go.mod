@@ -6,7 +6,7 @@ go 1.26.0
 require (
 	github.com/grpc-ecosystem/grpc-gateway/v2 v2.29.0
 	github.com/hashicorp/go-hclog v1.6.3
-	github.com/oarlock/oarlock v0.0.0-20270101004324-fbe91b89c61b // release 0.6.0
+	github.com/oarlock/oarlock v0.0.0-20270104121017-8999340dc2cb // release 0.9.0
 	go.etcd.io/etcd/api/v3 v3.7.3
 	go.etcd.io/etcd/client/v3 v3.7.3
 	go.etcd.io/etcd/server/v3 v3.7.3

@@ -6,7 +6,7 @@ go 1.26.0
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/hashicorp/go-hclog v1.6.3
-	github.com/oarlock/oarlock v0.0.0-20270101004324-fbe91b89c61b // release 0.6.0
+	github.com/oarlock/oarlock v0.0.0-20270104121017-8999340dc2cb // release 0.9.0
 	go.etcd.io/etcd/client/v3 v3.7.3
 	go.etcd.io/etcd/server/v3 v3.7.3
 	go.uber.org/zap v1.27.1

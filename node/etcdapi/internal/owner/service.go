@@ -43,6 +43,9 @@ type LeaseMethods struct {
 	Leases     Method[*pb.LeaseLeasesRequest, *pb.LeaseLeasesResponse]
 }
 
+// ownName is reserved by node.OwnOptions. The node does not count this Own call as the program's work.
+const ownName = "oarlock/etcdapi"
+
 // Open starts the service. It returns node.ErrConflict if the node already serves the keyspace.
 func Open(n *node.Node, k *store.Keyspace) (*Service, error) {
 	s := &Service{node: n, keyspace: k}
@@ -65,7 +68,8 @@ func Open(n *node.Node, k *store.Keyspace) (*Service, error) {
 		}
 		s.removers = append(s.removers, remove)
 	}
-	s.running.Go(func() { _ = n.Own(s.ctx, nil, s.own) }) // Stops in Close or with the node, which are its only errors.
+	opts := &node.OwnOptions{Name: ownName}
+	s.running.Go(func() { _ = n.Own(s.ctx, opts, s.own) }) // Stops in Close or with the node, which are its only errors.
 	return s, nil
 }
 
@@ -81,7 +85,6 @@ func (s *Service) Close() {
 }
 
 // own returns at once, because the node's probes would wait until a running callback has lasted.
-// Node.Own recognizes this callback by its package, and does not count it as the work of the program.
 func (s *Service) own(_ context.Context, o node.Ownership) error {
 	if o.Shard().ID() == s.keyspace.Shard.ID() {
 		s.running.Go(func() { s.keepCoordinator(o) }) // Stops when the ownership or the service ends.
