@@ -12,6 +12,9 @@ import (
 // Package task marks a pause with a prefix of the task's value, so that an old worker cannot start the
 // task. An old client would overwrite that prefix. It changes tasks in transactions without conditions,
 // whereas newer clients always have a condition.
+//
+// The behaviour of this file is frozen, even once no such client runs. Old logs contain these
+// transactions, and every replica must apply them as the replicas of earlier releases did.
 
 // These values are part of format 6, so they stay the same even if package task changes its records.
 const (

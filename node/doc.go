@@ -65,6 +65,9 @@
 //   - [github.com/oarlock/oarlock/node/limit]: rate limits across all nodes
 //   - [github.com/oarlock/oarlock/node/entity]: state, alarms and messages for each key
 //   - [github.com/oarlock/oarlock/node/discovery]: service registration and lookup
+//   - [github.com/oarlock/oarlock/node/barrier]: processes that wait for each other
+//   - [github.com/oarlock/oarlock/node/crdt]: counters and sets that work without a quorum
+//   - [github.com/oarlock/oarlock/node/ids]: integers that are unique in the cluster
 //   - [github.com/oarlock/oarlock/node/admin]: an API and a dashboard for operators
 //   - [github.com/oarlock/oarlock/node/metrics]: Prometheus metrics
 //   - [github.com/oarlock/oarlock/node/nodetest]: clusters with injected faults, for tests

@@ -16,5 +16,5 @@
 // that you print through [Printable]. Tokens and revisions are JSON strings, because they can
 // exceed the integers that JavaScript represents exactly.
 //
-// The package uses only the public API of package node, and runs no goroutine between requests.
+// The package runs no goroutine between requests.
 package admin
