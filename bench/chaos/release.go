@@ -36,6 +36,7 @@ func releases() map[string]release {
 		"0.6.0": {6, true, "released"},
 		"0.7.0": {6, false, "released"},
 		"0.8.0": {6, false, "released"},
+		"0.9.0": {6, false, "released"},
 	}
 }
 

@@ -121,11 +121,19 @@ func restoreGolden(t *testing.T, file string) *nodetest.Cluster {
 	return c
 }
 
-// openGolden starts a cluster in memory on copies of the archived directories.
+// openGolden returns the cluster of startGolden once that is ready.
 func openGolden(t *testing.T, archive fs.FS) *nodetest.Cluster {
+	c := startGolden(t, archive)
+	c.AwaitReady()
+	c.Await("node 0 knows all names", func() bool { return len(slices.Collect(c.Node(0).Members())) == goldenNodes })
+	return c
+}
+
+// startGolden starts a cluster in memory on copies of the archived directories.
+func startGolden(t *testing.T, archive fs.FS) *nodetest.Cluster {
 	var dir string
 	var extracted [goldenNodes]bool
-	c := nodetest.New(t, goldenNodes, &nodetest.Options{
+	return nodetest.New(t, goldenNodes, &nodetest.Options{
 		Shards: goldenShards,
 		Config: func(_ int, c *node.Config) { dir = c.Dir },
 		Env: func(i int, e *env.Env) {
@@ -138,9 +146,6 @@ func openGolden(t *testing.T, archive fs.FS) *nodetest.Cluster {
 			}
 		},
 	})
-	c.AwaitReady()
-	c.Await("node 0 knows all names", func() bool { return len(slices.Collect(c.Node(0).Members())) == goldenNodes })
-	return c
 }
 
 // extract copies a directory of the archive to a node's disk, where dragonboat's files have a file

@@ -23,6 +23,10 @@ const (
 	firstWithClock    = "0.7.0" // TokensFromClock
 	firstWithUnfit    = "0.7.0" // the rule for failing work
 	firstWithVerify   = "0.8.0" // and with Config.Release and DecodeWithDefaults
+	firstWithFindings = "0.9.0" // and with the names of peers in node.json
+
+	// In this release, all shards of an owner have the same successor.
+	lastWithOneSuccessor = "0.8.0"
 
 	// An upgrade from this release or a later release can be rolled back without MaxFormat.
 	firstWithDefaultRollback = "0.6.0"
@@ -85,6 +89,8 @@ func goldenFiles(t *testing.T, name string) (files []string) {
 		first = firstWithAppOpen
 	case "recovered.zip":
 		first = firstWithRecovery
+	case "damaged.zip":
+		first = firstWithFindings
 	}
 	for _, version := range rig.ReleasesSince(t, first) {
 		files = append(files, filepath.Join("testdata", version, name))

@@ -4,7 +4,6 @@ package compat_test
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"net/http"
 	"os"
@@ -24,18 +23,18 @@ import (
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 )
 
-// A node whose replica differs hands its shards to peers of the newest release, which find the difference and
+// A node whose replica differs hands its shards to peers of a release, which find the difference and
 // see the node as unfit. Its findings and the names of its peers survive a rollback.
 func TestMixed_Damage(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	releases := rig.Releases(t)
-	tree, release := rig.BuildTree(t), rig.BuildRelease(t, releases[len(releases)-1])
+	forReleasesSince(t, firstWithVerify, differBeside)
+}
+
+func differBeside(t *testing.T, version string) {
+	tree, release := rig.BuildTree(t), rig.BuildRelease(t, version)
 	c := rig.New(t, 3, release, nil)
-	c.Must(2, protocol.Request{Op: "put", Key: "balance", Value: "the true value"})
-	c.Must(2, protocol.Request{Op: "backup", Value: os.DevNull}) // The node's own replicas catch up for a backup.
-	c.Stop(2)
-	forgeValue(t, c.Dir(2))
+	writeAndForge(t, c)
 	c.Start(2, tree, nil)
 	c.AwaitReady()
 	owns := func(s node.Status) bool {
@@ -66,14 +65,24 @@ func TestMixed_Damage(t *testing.T) {
 	for i := range c.Len() {
 		c.Kill(i)
 	}
-	var stored datadir.State
-	b, err := os.ReadFile(filepath.Join(c.Dir(2), datadir.IdentityFile))
-	must(t, errors.Join(err, json.Unmarshal(b, &stored)))
-	if len(stored.PeerNames) != 2 {
+	if stored := storedState(t, os.DirFS(c.Dir(2)), "."); len(stored.PeerNames) != 2 {
 		t.Errorf("got the names %v after the rollback, want two", stored.PeerNames)
 	}
 	c.Start(2, tree, nil) // Without a quorum, only the directory has the finding.
 	await(t, c, 2, "status", "", seenAs(node.UnfitDamage))
+}
+
+const forgedKey = "balance"
+
+// writeAndForge writes forgedKey, stops node 2, and changes the value in that node's directory.
+func writeAndForge(t *testing.T, c *rig.Cluster) write {
+	t.Helper()
+	put := protocol.Request{Op: "put", Key: forgedKey, Value: "the true value"}
+	revision := c.Must(2, put).Number
+	c.Must(2, protocol.Request{Op: "backup", Value: os.DevNull}) // The node's own replicas catch up for a backup.
+	c.Stop(2)
+	forgeValue(t, c.Dir(2))
+	return write{put.Value, revision}
 }
 
 // forgeValue changes a value in the directory of a stopped node, under valid checksums.

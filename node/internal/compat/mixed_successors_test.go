@@ -15,13 +15,16 @@ import (
 	"github.com/oarlock/oarlock/node/internal/compat/rig"
 )
 
-// The working tree plans beside two processes of the newest release, and spreads the successors. No shard
+// The working tree plans beside two processes of a release, and spreads the successors. No shard
 // bounces then, or after a rollback of the planner, and the release hands over in the new order.
 func TestMixed_Successors(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	releases := rig.Releases(t)
-	tree, release := rig.BuildTree(t), rig.BuildRelease(t, releases[len(releases)-1])
+	forReleasesSince(t, lastWithOneSuccessor, planBeside)
+}
+
+func planBeside(t *testing.T, version string) {
+	tree, release := rig.BuildTree(t), rig.BuildRelease(t, version)
 	c := rig.New(t, 3, release, nil)
 	plans := 0
 	c.Await("the preferred owners", func() bool {
