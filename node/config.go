@@ -250,7 +250,7 @@ type Config struct {
 	// Release names the version of the program and its settings, in at most 64 printable bytes. If all ready
 	// peers have the same name, this process is a restart, and its probes do not wait for a run to work. A
 	// changed secret or setting is thus checked only if the name changes too. If Release is empty, every new
-	// process waits. See docs/failing-work.md.
+	// process waits. See docs/deploying.md.
 	Release string
 	// NoDailyVerify turns off the automatic checks for damage: the scrub after the node's start, and the
 	// daily run of [Node.Verify]. Set it on all nodes, because a node still serves the checks of its peers.

@@ -23,7 +23,7 @@ const (
 	// UnfitWork means that most keys of a task set, or most callbacks of a pool or of [Node.Own], kept
 	// failing on the node and then worked on its peers. Only that set's keys, its pool or the shards
 	// leave the node. The node is fit again after a successful trial of one key, partition or shard, or if
-	// the move harms its peers. See [Config.IgnoreFailingWork] and docs/failing-work.md.
+	// the move harms its peers. See [Config.IgnoreFailingWork] and docs/deploying.md.
 	UnfitWork UnfitReason = "work"
 	// UnfitDamage means that the node has damaged files, or a replica that differs from the others; see
 	// [Node.Verify]. It applies even if the peers have damage too.

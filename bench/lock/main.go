@@ -1,5 +1,7 @@
 // Command lock compares the time of "oarlock lock NAME -- true" with that of "etcdctl lock". Each runs
-// against three servers on loopback, with mutual TLS. docs/benchmarks.md has the results.
+// against three servers on loopback, with mutual TLS. The times are those of whole processes, in
+// interleaved rounds, and each client is given all three addresses. oarlock's time includes starting
+// its watchdog and finding the shard's owner.
 package main
 
 import (

@@ -17,7 +17,7 @@ const (
 	pollInterval = 200 * time.Millisecond
 	pollCost     = 2 * time.Millisecond // pause for each worker, so that polling leaves the processors to a large fleet
 	patience     = 90 * time.Second
-	calmWithin   = 10 * time.Minute // as docs/timeouts.md promises
+	calmWithin   = 10 * time.Minute // as docs/production.md promises
 	calmPoll     = 20 * time.Second // the status of hundreds of nodes is a load of its own
 )
 

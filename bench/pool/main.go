@@ -1,6 +1,6 @@
 // Pool measures package node/pool with real processes on this machine: three nodes with replicas,
 // and workers without. It exits with status 1 after failed requests, expired leases, needless stops or
-// moves, log entries while idle, or an unbalanced load. docs/scaling.md explains the results.
+// moves, log entries while idle, or an unbalanced load. docs/benchmarks.md has the results.
 //
 //	go run ./bench/pool
 //	go run ./bench/pool -workers 200 -per-process 25 -diskless -partitions 20000 -shards 16 -run idle,crash,deploy

@@ -13,5 +13,5 @@
 // unchanged. They start the running executable a second time, as a watchdog. That process runs some
 // init functions, but never the main function.
 //
-// docs/cli.md describes the commands.
+// Each command has a --help, and docs/cli.md describes what the commands have in common.
 package cli

@@ -21,7 +21,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/upper/service"
 )
 
-// The exit codes that ExitCode returns. The commands lock and once have their own; see docs/cli.md.
+// The exit codes that ExitCode returns. The commands lock and once have their own; see docs/scripts.md.
 const (
 	ExitOK          = 0
 	ExitError       = 1 // the command failed, or was used wrongly

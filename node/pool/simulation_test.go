@@ -101,7 +101,8 @@ func (s *simulation) busiestOverMean() float64 {
 }
 
 // BenchmarkSimulation simulates events in a pool of 100,000 partitions on 1,000 workers in three
-// zones. docs/scaling.md has the results.
+// zones. It runs the real planner and the real code that stores and reads plans, without a network,
+// locks, sessions or gossip. Messages and bytes are the changes that each node's watch delivers.
 func BenchmarkSimulation(b *testing.B) {
 	const partitions, workers = 100_000, 1000
 	type event struct {

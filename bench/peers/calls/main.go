@@ -3,7 +3,10 @@
 //
 //	go run ./calls [-run speed,outage,restart]
 //
-// See docs/benchmarks.md.
+// Three servers have 16 shards, and a fourth process without replicas makes the requests. Requests and
+// replies have 100 bytes. Calls use call.Bytes. gRPC uses one connection to the same process, default
+// options and a protobuf BytesValue. For an outage, two servers are killed and restarted, and the times
+// count from the return of the first owner.
 package main
 
 import (

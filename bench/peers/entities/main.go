@@ -7,7 +7,8 @@
 //	go run ./entities alarms   # alarms that are due together
 //	go run ./entities memory   # a worker's memory, takeover and listing with many entities
 //
-// Every mode verifies the sum of the counters afterwards. docs/benchmarks.md has the results.
+// The entities are JSON counters in 16 shards. A transfer is a debit and a message, and its round lasts
+// until the last credit has committed. Every mode verifies the sum of the counters afterwards.
 package main
 
 import (

@@ -1,6 +1,10 @@
 // Command limit compares package node/limit with go-redis/redis_rate and Gubernator, and checks how
 // much it allows during rollouts and crashes. All processes listen on loopback only.
 //
+// In the comparison every call is allowed, so none is answered from a remembered refusal. Redis runs as
+// one server without persistence. Gubernator runs as three servers, and gets one gRPC request for each
+// call. Embedding Gubernator would save that hop.
+//
 // The comparison needs redis-server, gubernator and etcd in PATH. Gubernator finds its peers through
 // etcd, because its gossip cannot run twice on one host. Its module depends on Kubernetes, so it is
 // installed separately:

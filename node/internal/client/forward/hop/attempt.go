@@ -50,7 +50,7 @@ type Attempt struct {
 // rollout, the other node may not serve the request's path yet.
 func (a *Attempt) LacksRoute(status int) bool { return a.Reserves404 && status == http.StatusNotFound }
 
-// An Outcome says how a request has ended. docs/metrics.md lists the values.
+// An Outcome says how a request has ended. docs/forwarding.md lists the values.
 type Outcome string
 
 // The outcomes.
