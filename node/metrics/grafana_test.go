@@ -15,6 +15,7 @@ import (
 type grafanaQuery struct {
 	Expr, LegendFormat string
 	ofVariable         bool
+	panel              string // the title
 }
 
 // grafanaQueries returns the queries of the dashboard's panels and variables.
@@ -35,7 +36,10 @@ func grafanaQueries(t *testing.T) (queries []grafanaQuery) {
 		if p.Type != "row" && len(p.Targets) == 0 {
 			t.Errorf("the panel %q has no query", p.Title)
 		}
-		queries = append(queries, p.Targets...)
+		for _, q := range p.Targets {
+			q.panel = p.Title
+			queries = append(queries, q)
+		}
 	}
 	for _, v := range dashboard.Templating.List {
 		if v.Type == "query" {
@@ -88,6 +92,27 @@ func TestGrafana_Promtool(t *testing.T) {
 	test := "tests:\n- interval: 1m\n  promql_expr_test:\n"
 	for _, q := range grafanaQueries(t) {
 		test += fmt.Sprintf("  - {expr: %q, eval_time: 1m, exp_samples: []}\n", strings.ReplaceAll(q.Expr, "$__rate_interval", "1m"))
+	}
+	testRuleText(t, test)
+}
+
+// The panel of failed calls shows the routed requests that fail, although these are no calls.
+func TestGrafana_PromtoolFailedRequests(t *testing.T) {
+	queries := grafanaQueries(t)
+	i := slices.IndexFunc(queries, func(q grafanaQuery) bool {
+		return q.panel == "Failed calls" && strings.Contains(q.Expr, "oarlock_forwarded_requests_total")
+	})
+	if i < 0 {
+		t.Fatal("the panel has no query for routed requests")
+	}
+	test := "tests:\n- interval: 1m\n  input_series:\n"
+	for _, outcome := range []string{"answered", "canceled", "invalid", "unavailable", "unknown", "interrupted"} {
+		test += fmt.Sprintf("  - {series: 'oarlock_forwarded_requests_total{outcome=%q}', values: 0+60x5}\n", outcome)
+	}
+	variables := strings.NewReplacer("$__rate_interval", "2m", "$cluster", "", "$namespace", "", "$job", "", "$instance", "")
+	test += fmt.Sprintf("  promql_expr_test:\n  - eval_time: 5m\n    expr: %q\n    exp_samples:\n", variables.Replace(queries[i].Expr))
+	for _, outcome := range []string{"unavailable", "unknown", "interrupted"} {
+		test += fmt.Sprintf("    - {labels: '{outcome=%q}', value: 1}\n", outcome)
 	}
 	testRuleText(t, test)
 }
