@@ -98,6 +98,9 @@ func (r *run) dev(o devOptions) (err error) {
 	go func() { served <- server.Serve(listener) }() // Stops when the server is closed.
 	defer server.Close()
 	r.announce("http://"+listener.Addr().String(), token, c.addrs())
+	if o.demo {
+		r.log.line(`The demo's task "weather" fails on purpose, so that you can try to repair or pause a task.`)
+	}
 	r.log.jobHold(c.running()[0].JobsHeld())
 	return r.devConsole(c, served)
 }

@@ -107,7 +107,7 @@ type demoFeed struct {
 	URL string `json:"url"`
 }
 
-// demoTasks runs a few feeds. One of them fails until an operator gives it a URL.
+// demoTasks runs a few feeds. One of them fails on purpose, until an operator gives it a URL.
 func demoTasks(ctx context.Context, n *node.Node) error {
 	feeds, err := task.Open[demoFeed](ctx, n, "feeds", &task.Options{PerKey: true})
 	if err != nil {
@@ -126,7 +126,7 @@ func demoTasks(ctx context.Context, n *node.Node) error {
 	}
 	return feeds.Run(ctx, func(ctx context.Context, t *task.Task[demoFeed]) error {
 		if t.Value.URL == "" {
-			return errors.New("the feed has no URL: edit its value, or pause it")
+			return errors.New("this demo task fails on purpose, because its feed has no URL: edit its value, or pause it")
 		}
 		<-ctx.Done()
 		return nil
