@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/cluster/recovery"
@@ -36,8 +37,9 @@ func (n *Node) mayBeLost(s recovery.Stopped) bool {
 	})
 }
 
-// adviceFor names the stopped shards, their nodes and copies, and the next step. Only an operator can tell
-// lost nodes from a partition, so the nodes never recover or bootstrap again by themselves.
+// adviceFor names the next step, and then the stopped shards with their nodes and copies, whose list may be
+// long. Only an operator can tell lost nodes from a partition, so the nodes never recover or bootstrap again
+// by themselves.
 func (n *Node) adviceFor(cl *cluster, stopped []recovery.Stopped) string {
 	running := n.peers.Gossip.Select(func(m membership.Member) bool {
 		return peer.Up(m) && m.Cluster == cl.Plan.GetCluster()
@@ -46,28 +48,28 @@ func (n *Node) adviceFor(cl *cluster, stopped []recovery.Stopped) string {
 	if len(stopped) == 0 || !slices.ContainsFunc(running, func(m membership.Member) bool { return !m.NoReplicas }) {
 		return ""
 	}
-	facts := n.describeStopped(stopped)
+	facts := ". There is " + n.describeStopped(stopped)
 	if slices.ContainsFunc(stopped, func(s recovery.Stopped) bool { return s.Begun }) {
-		return facts + ". A recovery has begun: if it was interrupted, run `oarlock recover` again"
+		return "a recovery has begun: if it was interrupted, run `oarlock recover` again" + facts
 	}
-	facts += ". Start or reconnect the missing nodes with their directories, and keep the other nodes running. " +
+	advice := "start or reconnect the missing nodes with their directories, and keep the other nodes running. " +
 		"If the directories are lost, `oarlock recover` shows how the shards can continue"
 	if stopped[0].Shard != 0 || len(stopped[0].Copies) > 0 {
-		return facts
+		return advice + facts
 	}
 	var ids []string
 	for _, m := range running {
 		ids = append(ids, m.ID)
 	}
 	// Any node that stays, even a client, would make new nodes join the old cluster.
-	return facts + ". If it finds no copy of the system shard, first save what is left with `oarlock backup --stale`. " +
-		"Only then stop all members together, including clients (" + n.listIDs(ids) + "), and restore a backup or start with empty directories"
+	return advice + ". If it finds no copy of the system shard, first save what is left with `oarlock backup --stale`. " +
+		"Only then stop all members together, including clients (" + n.listIDs(ids) + "), and restore a backup or start with empty directories" + facts
 }
 
 // describeStopped describes together the shards that have the same missing nodes and copies.
 func (n *Node) describeStopped(stopped []recovery.Stopped) string {
 	var cases []string
-	shards := map[string][]string{}
+	shards := map[string][]int{}
 	for _, s := range stopped {
 		var holders []string
 		for _, c := range s.Copies {
@@ -77,14 +79,10 @@ func (n *Node) describeStopped(stopped []recovery.Stopped) string {
 		if shards[text] == nil {
 			cases = append(cases, text)
 		}
-		name := fmt.Sprintf("shard %d", s.Shard)
-		if s.Shard == 0 {
-			name = "the system shard"
-		}
-		shards[text] = append(shards[text], name)
+		shards[text] = append(shards[text], s.Shard)
 	}
 	for i, text := range cases {
-		cases[i] = strings.Join(shards[text], ", ") + " " + text
+		cases[i] = base.WithSystemShard(shards[text], base.ShardList) + " " + text
 	}
 	return "no quorum for " + strings.Join(cases, ", ")
 }

@@ -108,7 +108,7 @@ func actions() map[string]action {
 		},
 		"remove": {
 			Title: "Remove node", Back: "nodes", done: "The node was removed.",
-			Consequence: "The node can never rejoin with its current directory. Its replicas are rebuilt on other nodes.",
+			Consequence: "The node can never rejoin with its current directory. Its replicas are rebuilt once a spare node can take them.",
 		},
 		"put-record": {
 			Title: "Save record", Back: "keys", done: "The record was saved.", method: http.MethodPut, route: "record",

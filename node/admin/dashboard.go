@@ -30,7 +30,7 @@ func pages() []page {
 		{homePage, "Overview", "", PermStatus, "", answer((*call).overview)},
 		{"locate", "Find a key", homePage, PermRead, "key", answer((*call).locate)},
 		{"why", "History of a key", homePage, PermRead, "key set pool", answer((*call).why)},
-		{"nodes", "Nodes", "", PermStatus, "", answer((*call).members)},
+		{"nodes", "Nodes", "", PermStatus, "", answer((*call).memberRows)},
 		{"shards", "Shards", "", PermStatus, "", answer((*call).shardTable)},
 		{"locks", "Locks", "", PermRead, listParams + "waiting", answer((*call).lockTables)},
 		{"jobs", "Jobs", "", PermRead, listParams + "state", answer((*call).jobTables)},

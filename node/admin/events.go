@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/cluster/moves"
 )
 
@@ -79,14 +80,13 @@ func describeEvent(e node.TimelineEvent) string {
 	return name + " " + string(e.Kind)
 }
 
-// describeShards names a few shards, and counts many.
+// describeShards names a few shards, and counts many. No count includes the system shard.
 func describeShards(shards []int) string {
 	const named = 8
-	switch {
-	case len(shards) == 1:
-		return "shard " + Ranges(shards)
-	case len(shards) <= named:
-		return "shards " + Ranges(shards)
-	}
-	return count(len(shards), "shard")
+	return base.WithSystemShard(shards, func(user []int) string {
+		if len(user) <= named {
+			return base.ShardList(user)
+		}
+		return count(len(user), "shard")
+	})
 }

@@ -169,6 +169,8 @@ func (c *call) statusOf(h node.Health) Status {
 	if r := local.Restored; r != nil {
 		s.Restored = &Restored{FromCluster: r.FromCluster, Time: r.Time, BackupTime: r.BackupTime}
 	}
+	_, stranded := rebuildProspects(h)
+	s.Warnings = slices.Concat(stranded, s.Warnings)
 	if s.JobsHeld && s.Restored == nil {
 		s.Warnings = append([]string{"jobs are held after a recovery: the recovered shards run none until they are resumed"}, s.Warnings...)
 	} else if s.JobsHeld {

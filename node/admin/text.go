@@ -10,6 +10,8 @@ import (
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 // Text is a key, name or value, which may hold any bytes. In JSON it is a string if it is valid
@@ -92,21 +94,7 @@ func (s Seconds) Duration() time.Duration {
 }
 
 // Ranges formats sorted shard numbers compactly, as in "1-4, 9".
-func Ranges(shards []int) string {
-	var parts []string
-	for first := 0; first < len(shards); {
-		last := first
-		for last+1 < len(shards) && shards[last+1] == shards[last]+1 {
-			last++
-		}
-		part := strconv.Itoa(shards[first])
-		if last > first {
-			part += "-" + strconv.Itoa(shards[last])
-		}
-		parts, first = append(parts, part), last+1
-	}
-	return strings.Join(parts, ", ")
-}
+func Ranges(shards []int) string { return base.Ranges(shards) }
 
 // count formats a number with its noun, as in "1 shard" and "1,200 shards".
 func count(n int, noun string) string {

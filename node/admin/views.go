@@ -33,9 +33,35 @@ type overview struct {
 	Graphs    []graph
 }
 
+// A memberRow is a Member whose counts can leave out the system shard, as Status.Shards does.
+type memberRow struct {
+	Member
+	StoresSystemShard bool
+}
+
+// UserReplicas counts the member's replicas without that of the system shard.
+func (m memberRow) UserReplicas() int {
+	if m.StoresSystemShard {
+		return m.Replicas - 1
+	}
+	return m.Replicas
+}
+
+func memberRowsOf(h node.Health) (rows []memberRow) {
+	for _, m := range membersOf(h) {
+		rows = append(rows, memberRow{m, len(h.Shards) > 0 && hasReplicaOn(h.Shards[0], m.ID)})
+	}
+	return rows
+}
+
+func (c *call) memberRows() ([]memberRow, error) {
+	h, err := c.clusterHealth()
+	return memberRowsOf(h), err
+}
+
 // A gridRow shows the part that one node has in each shard.
 type gridRow struct {
-	Member
+	memberRow
 	Cells []string // by shard: owner, a replica's role, down, or empty
 }
 
@@ -43,7 +69,7 @@ type moveTable struct {
 	Moves   []Move
 	More    int // moves that are not shown
 	Unknown bool
-	Absent  bool // some node with replicas is down
+	Rebuild bool // some replica on a node that is down can be rebuilt
 }
 
 func (c *call) overview() (overview, error) {
@@ -53,7 +79,7 @@ func (c *call) overview() (overview, error) {
 	}
 	o := overview{Dense: len(h.Shards) > numberedCells, Moves: c.moveTable(h, overviewMoves)}
 	cells := map[string][]string{}
-	for _, m := range membersOf(h) {
+	for _, m := range memberRowsOf(h) {
 		if m.Up {
 			o.Up++
 		}
@@ -115,8 +141,8 @@ func (c *call) moveTable(h node.Health, limit int) moveTable {
 	ctx, cancel := context.WithTimeout(c.ctx(), bridge.Allow(c.node, systemPatience))
 	defer cancel()
 	moves, err := c.planWithin(ctx)
-	absent := slices.ContainsFunc(h.Members, func(m node.MemberHealth) bool { return !m.Up && m.Replicas > 0 })
-	return moveTable{Absent: absent, Moves: moves[:min(len(moves), limit)], More: max(0, len(moves)-limit), Unknown: err != nil}
+	rebuild, _ := rebuildProspects(h)
+	return moveTable{Rebuild: rebuild, Moves: moves[:min(len(moves), limit)], More: max(0, len(moves)-limit), Unknown: err != nil}
 }
 
 type shardTable struct {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 const (
@@ -24,12 +24,7 @@ func count(n int, noun string) string {
 }
 
 // shardList returns, for example, "shard 3" or "shards 1-4, 9".
-func shardList(shards []int) string {
-	if len(shards) == 1 {
-		return fmt.Sprintf("shard %d", shards[0])
-	}
-	return "shards " + admin.Ranges(shards)
-}
+func shardList(shards []int) string { return base.ShardList(shards) }
 
 func clusterLabel(name, id string) safe {
 	if name == "" {

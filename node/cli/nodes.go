@@ -70,8 +70,8 @@ func (a *app) removeCommand() *cobra.Command {
 	cmd := a.remote(&cobra.Command{
 		Use:   "remove NODE",
 		Short: "Remove a lost node permanently",
-		Long: `Remove a node, given by name or ID, permanently. Its replicas are rebuilt on other
-nodes at once. To retire a node that is running, drain it instead.`,
+		Long: `Remove a node, given by name or ID, permanently. Its replicas are rebuilt as soon as
+a spare node can take them. To retire a node that is running, drain it instead.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: a.completeFirst(nodeNames),
 	}, func(r *run) error {

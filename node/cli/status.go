@@ -76,7 +76,7 @@ func (s *stream) status(st admin.Status) {
 		s.line("Shards:   %v, and the system shard; %v without an owner, %v degraded, %v moving",
 			st.Shards, st.ShardsWithoutOwner, st.ShardsDegraded, st.ShardsMoving)
 		if st.Replicas > 0 {
-			s.line("Replicas: %v for each shard", st.Replicas)
+			s.line("Replicas: %v for each shard; the column REPLICAS includes the system shard", st.Replicas)
 		}
 		if st.Failover > 0 && st.FailureTolerance > 0 {
 			s.line("Failover: within %v%v after a process crashes", st.Failover.Duration(), failoverNote(st.FailoverCause))

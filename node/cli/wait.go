@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
 )
 
@@ -119,30 +119,18 @@ func describeMoves(moves []admin.Move) string {
 		shards[why] = append(shards[why], m.Shard)
 		all = append(all, m.Shard)
 	}
-	total := withSystemShard(all, func(user []int) string { return count(len(user), "shard") })
+	total := base.WithSystemShard(all, func(user []int) string { return count(len(user), "shard") })
 	if len(reasons) == 1 {
 		return fmt.Sprintf("%s left to move: %s", total, reasons[0])
 	}
 	var groups []string
 	for _, why := range reasons[:min(len(reasons), maxReasons)] {
-		groups = append(groups, fmt.Sprintf("%s: %s", withSystemShard(shards[why], shardList), why))
+		groups = append(groups, fmt.Sprintf("%s: %s", base.WithSystemShard(shards[why], shardList), why))
 	}
 	if more := len(reasons) - maxReasons; more > 0 {
 		groups = append(groups, "the plan command lists "+count(more, "more reason"))
 	}
 	return fmt.Sprintf("%s left to move: %s", total, strings.Join(groups, "; "))
-}
-
-// withSystemShard describes the user shards in a list with describe, and names the system shard apart.
-func withSystemShard(shards []int, describe func([]int) string) string {
-	user := slices.Sorted(slices.Values(shards))
-	switch {
-	case user[0] != 0:
-		return describe(user)
-	case len(user) == 1:
-		return "the system shard"
-	}
-	return describe(user[1:]) + " and the system shard"
 }
 
 // answers reports whether a node's admin API answers at all.
