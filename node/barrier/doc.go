@@ -8,6 +8,10 @@
 // Config.SessionTTL. The others then get [ErrBroken]. They neither wait forever nor continue as if
 // the work were done. A Latch has no participants: what has counted down stays counted.
 //
+// A caller of Double that died just before the round can still be counted, and then breaks the round.
+// A holder does not wait for processes that have already passed the barrier. To keep their work out,
+// use node.Shard.RLock.
+//
 // Hold, Double and both Wait calls block until their condition holds or their context ends, also
 // while the cluster is forming or has no quorum. The other calls are single requests, which can fail
 // with node.ErrNoQuorum. A bad argument gives node.ErrInvalid.

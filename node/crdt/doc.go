@@ -16,5 +16,21 @@
 // A write keeps the lifetime of the node that made it, so nodes with different lifetimes still read
 // the same. Lifetimes are measured on monotonic clocks, and the date plays no part.
 //
-// See docs/crdt.md for limits and costs.
+// Open a value once on each node, and share it. Call Sync before you report readiness or remove an
+// element. A restart counts nothing twice, and a node that returns from a partition does not bring
+// removed elements back. Backups do not contain the values. On a machine that was suspended, the
+// writes of the first minute after resuming may expire early.
+//
+// A counter is not a gauge, because negative amounts expire too. After +1 and a later -1, the sum is
+// -1 for a while.
+//
+// # Costs
+//
+// An entry needs about 120 bytes, and a key about 100 more than its length. [Options.MaxEntries] says
+// what counts as an entry. A key of a counter to which 10 nodes add constantly has 610 entries. A
+// removed entry and its tombstone stay until the add would have expired. A node counts as a new node
+// after each restart.
+//
+// A node sends its writes directly to each node that has opened the value, in up to about 100
+// requests a second for each value. Prefer one value with many keys to many values.
 package crdt

@@ -51,6 +51,40 @@ func Every(d time.Duration) Schedule {
 //
 // An expression that matches every hour follows elapsed time when daylight saving time changes.
 // Any other expression follows the rules of Daily, and its times within one gap become one run.
+//
+// # Syntax
+//
+//	Any field      *  ?             every value
+//	               9,17  9-17       a list, a range
+//	               22-2  SAT-SUN    a range that wraps around
+//	               */15  22-4/2     a step, counted from the start of the range
+//	               5/15             a step from a first value
+//	Day of month   31               only in months that have that day
+//	               L  L-3           the last day, and three days before it
+//	               15W  LW  L-3W    the nearest of Monday to Friday, within the same month
+//	Month          1  JAN  January  names ignore case
+//	Day of week    0  7  SUN        Sunday; Monday is 1
+//	               MON#2  FRIL  5L  the month's second Monday, and its last Friday
+//
+// A range that wraps around does not move the other fields, so "0 22-2 * * FRI" runs early and late
+// on Friday. "*/45" means minutes 0 and 45. "0 0 1-7 * MON" runs on the first seven days and on every
+// Monday. For the first Monday, write "0 0 * * MON#1".
+//
+// The descriptors are @yearly (@annually), @monthly, @weekly, @daily (@midnight) and @hourly. "@every
+// 1d12h" is [Every], with the units w, d, h, m and s. An interval ignores the time zone, so "@every
+// 1d" is due at midnight UTC, and "@every 1w" on Mondays.
+//
+// # Other schedulers
+//
+// Cron programs disagree about these expressions, so [Run] logs a warning:
+//
+//   - "0 0 */2 * MON" runs on odd dates, and also on every Monday. Vixie cron runs it only on Mondays
+//     with an odd date. "0 0 1-31/2 * MON" gives no warning.
+//   - "0 0 9 ? * 2" runs on Tuesday, as in Spring. Quartz runs it on Monday. Write TUE.
+//   - "? 2 * * *" runs in every minute of that hour. Others choose one minute. Write "* 2 * * *".
+//
+// Parse refuses the forms of AWS, Quartz and systemd that it could misread, hashed or random values,
+// and expressions that are never due.
 func Parse(expr string, loc *time.Location) (Schedule, error) {
 	if loc == nil {
 		return nil, invalid("location", nil, "use time.UTC or the result of time.LoadLocation")

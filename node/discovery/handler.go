@@ -35,6 +35,28 @@ const (
 //
 // Every answer is a linearizable read. Without a quorum the status is 503, so an empty list always
 // means that no instance is registered. The handler has no access control. It panics if n is nil.
+//
+// # Answers
+//
+//	{"services": ["orders"]}
+//
+//	{"revision": 7, "revision_str": "7", "instances": [
+//	  {"name": "orders", "addr": "10.0.0.5:8080", "tags": {"version": "2"}, "weight": 1,
+//	   "node": "app-1", "node_id": "5f0c2b1e-8d3a-4c57-9b21-6e4f7a9d0c13", "zone": "east"}]}
+//
+// An error has the form {"error": "..."}. A bad or unknown parameter gets status 400.
+//
+// A long poll may wait for at most 10 minutes, and the server's WriteTimeout must exceed the wait
+// plus Config.RequestTimeout. The answer is always the whole list, which may equal the last list.
+// Pause between polls of a large service that changes often.
+//
+// # Prometheus
+//
+// Each target has the labels __meta_oarlock_service, _node, _node_id, _zone, _weight and _tag_KEY,
+// all with the same prefix. In a key, characters other than ASCII letters and digits become
+// underscores. Without ?service, the answer needs a quorum in every shard. Prometheus keeps its
+// targets while the status is 503. An instance that fails its health check is no target, so alert on
+// the number of targets as well as on "up".
 func Handler(n *node.Node) http.Handler {
 	if n == nil {
 		panic("discovery: Handler needs a node")

@@ -121,6 +121,10 @@ func (l *Limiter) Allow(ctx context.Context, key string, n int) (Result, error) 
 // Wait has no default deadline. Without an owner it applies [Options.Fallback], or keeps waiting. It
 // returns the cause of ctx, [ErrTooManyKeys], [node.ErrClosed], or [node.ErrInvalid] if n is negative
 // or exceeds the burst.
+//
+// Wait reserves tokens up to 100 ms before they are due. A call that is cancelled in that time loses
+// its tokens, and on an exhausted key Wait comes before Allow. A call for more than 100 ms' worth of
+// tokens can be starved by smaller calls of Allow, or of Wait on other nodes.
 func (l *Limiter) Wait(ctx context.Context, key string, n int) error {
 	if err := l.checkTokens(n); err != nil {
 		return err

@@ -18,6 +18,8 @@
 // restart, pause, move and wipe a node. It can partition the network, delay messages and lose
 // packets. It can freeze or step a node's clock, and make its disk slow down, stall, fill up or
 // fail. [Cluster.Kill] discards unsynced writes to the state and the Raft log at the same instant.
+// A fault of a disk lasts until [Disk.Heal], even across restarts. A start on a stalled disk fails
+// after five virtual minutes.
 //
 // # Invariants
 //
@@ -38,9 +40,9 @@
 // # Limits of virtual time
 //
 // Virtual time advances only when every goroutine in the bubble is blocked. Computation takes no
-// virtual time, so the package is useless for benchmarks. Keep a test below three shards and a few
-// virtual minutes. To test something that happens at night, sleep until shortly before that time
-// and then call New; the sleep is free while nothing runs.
+// virtual time, so the package is useless for benchmarks. Use a few shards and a few virtual minutes,
+// because both cost real time. To test something that happens at night, sleep until shortly before
+// that time and then call [New]; the sleep is free while nothing runs.
 //
 // Two kinds of waiting do not count as blocked, and can stop the clock permanently:
 //

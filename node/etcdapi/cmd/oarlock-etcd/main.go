@@ -1,5 +1,6 @@
 // Command oarlock-etcd runs a node that serves etcd's v3 API. It has the flags of oarlock serve, and
-// those that begin with --etcd. See docs/etcd.md.
+// those that begin with --etcd. --http serves only /readyz and defaults to a free port on loopback,
+// and --shutdown-delay defaults to zero. See node/etcdapi/README.md.
 package main
 
 import (
