@@ -116,6 +116,8 @@ type Config struct {
 	//
 	// Set it on all nodes with Bootstrap or on none, because no cluster forms otherwise. The middle of
 	// their clocks counts. The setting has no effect on a cluster that exists.
+	//
+	// The buckets of a strict rate limit start empty, because an earlier cluster may have used them.
 	TokensFromClock bool
 	// Shards is the number of shards of a new cluster, 1 to 512. Zero means 16. The number is fixed
 	// at bootstrap and can never change.

@@ -59,8 +59,31 @@ type ForwardOptions struct {
 // owner it sees "Accept-Encoding: identity", so that only the first node compresses. Without
 // ConfigureServer, it also sees the forwarding node's connection there.
 //
-// Response headers from the middleware of both nodes reach the client. If
-// both set the same header or cookie before h runs, the owner's value is used.
+// Response headers from the middleware of both nodes reach the client. If both set the same header or
+// cookie before h runs, the owner's value is used.
+//
+// Trailers, informational responses, Expect, Hijack and [http.ResponseController] work as on one
+// server. The context of h has the deadline of the first node's context, and is canceled with that
+// context. A forwarded request differs in these ways:
+//
+//   - Context values from the first node's middleware or ConnContext do not travel.
+//   - The writer and a hijacked connection are wrappers, with the methods Unwrap and NetConn.
+//   - After h has closed a hijacked connection, a client that takes no data for 5 s is disconnected.
+//   - If the response begins before the body was read, an HTTP/1 connection closes after the response.
+//   - HTTP/2 push is not supported, and request trailers must be declared.
+//   - The TLS state lacks the OCSP response and the certificate timestamps.
+//
+// # Subrequests
+//
+// A handler that does not forward, such as that of a batch, can pass requests of its own to the
+// returned handler. Make them with [http.NewRequestWithContext]. A copy from [http.Request.Clone] needs
+// an empty RequestURI if it shares the client's writer, or if its path differs by at most a prefix.
+// Such a copy looks like the work of middleware, so the owner would get the original URL.
+//
+// Conversely, middleware looks like such a handler if it rewrites the path in a copy of the URL, and
+// the method, the body's length or the writer's header map changes too. The owner would then rewrite
+// the path a second time. To avoid that, change r.URL.Path in place in the outermost middleware. Adding
+// or stripping a prefix is not affected.
 //
 // # Writing the handler
 //
@@ -95,6 +118,9 @@ type ForwardOptions struct {
 // When the server shuts down, WebSockets get a close frame with status 1001, and the contexts of event
 // streams that answer a GET end. If the owner's machine is lost, forwarded requests end within 3 s after
 // the shard has moved.
+//
+// If a stop or a loss cancels a request in the middle of a response of unknown length, the response is
+// aborted even if h simply returns. A partial download thus never looks complete.
 //
 // A restart fails no requests if the process calls [Node.HandOver], [http.Server.Shutdown] and
 // [Node.Shutdown], in that order. docs/shutdown.md lists the other conditions. A closed node still
@@ -137,6 +163,21 @@ func (n *Node) ForwardListener() net.Listener { return n.forwards.Port.Listener(
 // The timeouts and limits of the server that the client has reached apply to such requests. ConnState and
 // ConnContext see one connection for each peer. If srv.Protocols is set, it must include HTTP/1 or
 // unencrypted HTTP/2.
+//
+// Without ConfigureServer, or with the tag, each request takes a connection of its own. Such a request
+// differs in these ways:
+//
+//   - It ends with the first node's context. The handler sees a cancellation, and a waiting client gets
+//     502 or an aborted response.
+//   - A hijacked connection passes through a reverse proxy, which waits for a stalled client without
+//     limit.
+//   - A handler's write deadline and the owner's ConnContext apply to the connection between the nodes.
+//   - The owner's server needs HTTP/1, unless [ForwardOptions.Transport] speaks HTTP/2.
+//   - The client gets 100 Continue even if the handler does not read the body.
+//   - The client gets 502 if the handler panics before its response, and 413 if the body exceeds an
+//     [http.MaxBytesReader] on the first node.
+//   - With Go 1.27, a handler can respond before the body begins only if each wrapper of the writer has
+//     an Unwrap method.
 func (n *Node) ConfigureServer(srv *http.Server) { n.forwards.ConfigureServer(srv) }
 
 // AfterForward returns middleware that runs the given middleware once, on the node that answers. Apply

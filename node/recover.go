@@ -65,6 +65,10 @@ type ShardRecovery struct {
 // not offer cluster format 6. It returns [ErrNoQuorum] while gossip sees a node that does not answer, and
 // [ErrInvalid] if a shard has no copy. It returns [ErrNoSpace] if no suitable node has the disk space for
 // a shard. A backup can cause [ErrBadBackup] or [ErrForeignCluster].
+//
+// A shard's new state is written beside its old copy. The node needs free space of twice the shard's
+// uncompressed size, or of four times that size and twice the history if it must first receive the
+// copy.
 func (n *Node) PlanRecovery(ctx context.Context, o *RecoveryOptions) (RecoveryPlan, error) {
 	var plan recovery.Plan
 	err := n.withRecovery(ctx, func(ctx context.Context, s *recovery.Service) (err error) {
@@ -95,6 +99,11 @@ func (n *Node) PlanRecovery(ctx context.Context, o *RecoveryOptions) (RecoveryPl
 // Recover can lose acknowledged writes. If the removed nodes are only partitioned, they keep granting
 // locks and running jobs, and only fencing stops their effects. Call Recover only after a person has read
 // the plan and has made sure that those nodes are gone.
+//
+// Running processes store the lost definitions of their pools, schedules, task sets and entity kinds
+// again. A partitioned process does so when it returns, so let such processes return before you resume
+// jobs. If no process with a doubled pool is left, stop the unreachable workers, open the pool with its
+// original number of partitions, and double it again.
 //
 // The errors are those of [Node.PlanRecovery], and [ErrConflict] if the plan is outdated, as when a shard
 // has a quorum again. Nothing was changed unless the error matches [ErrUnknown]. In that case, plan and

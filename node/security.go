@@ -33,6 +33,11 @@ type TLSConfig struct {
 	// CertFile and KeyFile hold the node's PEM certificate chain and key, for use as both server and
 	// client. CAFile holds the authorities that peers are verified against. The files are read again
 	// every two seconds, and changes apply to new connections. See [Node.CertificateError].
+	//
+	// The node keeps its previous files if the new ones are unreadable, or if peers would refuse the
+	// new certificate. A renewal must be valid now, for servers and clients and for TLS 1.3, and must
+	// lead to an authority in CAFile. It must have ServerName, or else keep the advertised host and one
+	// of the IP addresses of the previous certificate.
 	CertFile, KeyFile, CAFile string
 	// ServerName is a name that the certificate of every peer must have, whichever side dials. If it
 	// is empty, a dialled peer must have Client.ServerName or else the dialled host, and any client

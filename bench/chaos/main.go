@@ -4,7 +4,14 @@
 //	go run ./bench/chaos -time 60s
 //
 // The exit status is 0 if every check passed, 1 after a violation, 2 if the lab could not run, and
-// 130 if it was interrupted before it found a violation. docs/internals/fault-lab.md is the manual.
+// 130 if it was interrupted before it found a violation. docs/internals/checks.md is the manual.
+//
+// A lab with a small -snapshot-entries needs a core of its own, because its nodes keep only a fifth of
+// those entries after a snapshot. If a transfer takes longer than the entries last, the replica gets
+// one snapshot after another, and the check for recovery fails.
+//
+// The lasting faults that delay or drop packets relay them between two tun devices, which needs access
+// to /dev/net/tun.
 package main
 
 import (

@@ -13,6 +13,9 @@
 // value is empty when it is opened, and fills from its peers; Sync waits for that. A crash loses
 // only the writes that no peer has received. Close and [node.Node.Shutdown] send those first.
 //
+// Values converge soon after a partition heals. If only clients that are ephemeral or have no directory
+// have opened a value, it converges once gossip has reconnected them.
+//
 // A write keeps the lifetime of the node that made it, so nodes with different lifetimes still read
 // the same. Lifetimes are measured on monotonic clocks, and the date plays no part.
 //

@@ -20,12 +20,27 @@
 // A node that is unfit (see node.Node.Unfit) leaves runs to fit callers, if there are any. The reason
 // node.UnfitWork does not count.
 //
+// # Changes of a schedule
+//
+// A changed schedule still runs once on each date, with these limits:
+//
+//   - Moving a monthly run to another day can repeat or leave out a month.
+//   - A new time zone can repeat or leave out a date if it moves that date's run by a day or more.
+//   - If the old schedule had a type of your own, or a zone that cannot be loaded, only its next due
+//     time is known. If the new schedule agrees on that time, it counts as unchanged. Otherwise only
+//     that one missed time runs.
+//   - After eight changes with a run outstanding, the eighth schedule stands in for later ones.
+//
 // # Clocks
 //
 // A due time starts once it has passed on the clock of the node that runs it and on the clocks of
 // most nodes that call Run. A sole caller asks a shard owner on another node for a second opinion.
 // One wrong clock therefore cannot start a run early. If a sole caller owns every shard, no second
 // clock can be read: it waits a minute for other callers and then trusts its own clock.
+//
+// With fewer than three callers, runs may wait for a clock that is behind. A change of the schedule
+// while a run is outstanding can also count from such a clock, which adds runs of the new schedule to
+// the past.
 //
 // If most clocks are wrong, runs start early or late. No clock can cause a second completion.
 //

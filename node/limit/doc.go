@@ -18,6 +18,10 @@
 // A call that fails, or that is repeated after a broken connection, may use up tokens that nobody
 // receives.
 //
+// Node.Close, a restart of a shard's only replica and a restore count as crashes. So does a handover
+// whose copy of the buckets takes more than three election timeouts. While nodes disagree about the
+// burst or Strict, a crash can grant one extra burst even to the strict nodes.
+//
 // Buckets survive only a planned handover. Keep a quota that must survive any other change of owner,
 // such as a monthly allowance, in a record.
 //

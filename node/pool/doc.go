@@ -17,6 +17,23 @@
 //
 // An idle pool writes nothing to the log, and neither do load reports.
 //
+// # Handing over a partition
+//
+//  1. The planner assigns the partition to another worker, which queues for its lock.
+//  2. The holder keeps working until it sees that waiter, for a second at most. In a large change, it
+//     keeps working until the next holder's turn instead.
+//  3. Entities, if the pool has any, get time to finish their running handlers.
+//  4. The holder cancels the callback, admits no more requests, and waits for both for up to
+//     Config.DrainTimeout.
+//  5. The holder releases the lock, and the same log entry grants it to the waiter.
+//
+// # Large pools
+//
+// An idle worker sends a few requests a second, whatever the number of partitions: the renewals of its
+// sessions, and long polls. It has three connections to each node with replicas. Gossip and
+// registrations cost the square of the number of workers when all start at once, which is the likely
+// limit at 1,000 workers. A node tracks at most 4,096 members.
+//
 // # Storage
 //
 // A pool's definition, workers and plan are records in the shard n.Shard(name), and its locks are

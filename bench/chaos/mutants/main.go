@@ -3,7 +3,7 @@
 //
 //	go run ./bench/chaos/mutants [-seed FIRST] [-seeds N] [-v] [NAME...]
 //
-// See docs/internals/fault-lab.md.
+// See docs/internals/checks.md.
 package main
 
 import (

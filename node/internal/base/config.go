@@ -32,6 +32,9 @@ type Config struct {
 	// Guest, if set, is the name of a short-lived client without a directory that only calls the
 	// owners of shards. It takes no part in gossip and serves no requests, so the cluster knows
 	// nothing of it but its sessions. The commands lock and once are guests.
+	//
+	// A member would need hundreds of milliseconds to leave, and would be probed and listed after a
+	// kill.
 	Guest string
 
 	IgnoreFailingWork bool

@@ -39,6 +39,8 @@ func isGVisor(version string) bool {
 // sandboxDisk is one node's file system under gVisor, which keeps file locks inside each sandbox.
 // Two sandboxes that mount one volume could both lock the directory. The node's first lock, that of
 // the directory, therefore also has a heartbeat, which other sandboxes can see.
+//
+// The heartbeat does not reveal a node whose sandbox is paused.
 type sandboxDisk struct {
 	vfs.FS
 	beating atomic.Bool

@@ -26,6 +26,10 @@ const (
 // flapDetector records that a node has lost ownerships through expired leases. For a period that
 // grows with each loss, other nodes do not hand it shards merely to balance the load, because a
 // flapping node would interrupt its shards each time. The record does not survive a restart.
+//
+// The verdict of package fitness is not enough, because it needs two stalls within two minutes. With
+// recurring pauses or partitions, the shards would return to the node in between, and move two to five
+// times as often.
 type flapDetector struct {
 	mu     sync.Mutex // guards the fields below
 	until  time.Duration

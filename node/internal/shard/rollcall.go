@@ -43,6 +43,7 @@ func (o *Ownership) openRoll(ctx context.Context, proposals uint64) {
 		return
 	}
 	members, err := o.raft.Members(ctx, o.local.ID, o.rt.Timing().Election)
+	// Roll calls go only to voters, so a learner needs Raft's heartbeats.
 	if err != nil || len(members.Learners) > 0 {
 		return
 	}

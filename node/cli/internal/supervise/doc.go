@@ -15,4 +15,8 @@
 //
 // On Linux, the command's descendants in other groups are ended and awaited too, unless they have
 // left the session, as a daemon does.
+//
+// If the holder and the watchdog are both stopped or killed, Linux kills only the command's first
+// process, when the watchdog dies. If only the watchdog is killed, a process escapes if it has both
+// left the command's group and cleared its environment.
 package supervise

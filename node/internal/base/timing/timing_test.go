@@ -49,7 +49,7 @@ func TestFor_LargeClusterTTL(t *testing.T) {
 	}
 }
 
-// A calm cluster has the timings that docs/internals/control.md gives for its size.
+// The background traffic of a calm cluster thins out with its size.
 func TestFor_Traffic(t *testing.T) {
 	for slowdown, want := range map[int]Traffic{
 		1: {false, sec, 0, 1500 * ms, 200 * ms, 0, math.MaxInt, 500 * ms, 0, 1},

@@ -12,4 +12,12 @@
 // A segment is an immutable record of the system shard with many entries. Thousands of moves thus cost
 // one write, writers never conflict, and release 0.6.0, which lists that whole shard every second, sees
 // few records. Segments have no session and no TTL, because both would keep an idle shard writing.
+//
+// The history lacks these changes:
+//
+//   - The entries that a node had not written when it crashed, or when it shut down while the system
+//     shard had no quorum.
+//   - A key's first holder, and with PerKey its first holder after a pause.
+//   - The first of two workers that fail together, if the plan passes a key from the first to the
+//     second.
 package moves

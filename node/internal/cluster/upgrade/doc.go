@@ -13,4 +13,8 @@
 //
 // Every doubt lengthens the wait: time counts only within an ownership, and the raise needs a fresh
 // report from every node with replicas. A binary without a pending format runs and writes nothing.
+//
+// The start of an older binary goes unnoticed only if its directory is never used again, and no node
+// that saw the start owns the system shard during the wait. A recovery of that shard or a restore
+// begins the wait again.
 package upgrade

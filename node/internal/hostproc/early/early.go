@@ -31,6 +31,8 @@ var WorkDirErr = leaveUnusableWorkDir()
 //
 // A process cannot return to a directory that it may not search. The new working directory is
 // therefore an empty, deleted one: relative paths keep failing, and do not name other files.
+//
+// The move needs a writable temporary directory.
 func leaveUnusableWorkDir() error {
 	_, cause := os.Lstat("dragonboat-hard-settings.json")
 	if cause == nil || os.IsNotExist(cause) {

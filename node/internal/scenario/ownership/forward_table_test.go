@@ -38,7 +38,7 @@ type behaviour struct {
 	// wantViaTag is how the result begins if it differs with a connection for each request.
 	wantViaTag string
 	onlyHTTP1  bool
-	// notViaTag marks what a connection for each request cannot do; see docs/internals/forwarding.md.
+	// notViaTag marks what a connection for each request cannot do; see Node.ConfigureServer.
 	notViaTag bool
 	// around, if set, is middleware around the handler of each server.
 	around func(w http.ResponseWriter, r *http.Request, next http.Handler)

@@ -16,4 +16,9 @@
 //
 // Work per step is bounded, and no mutex that a renewal needs is held while waiting for the state
 // machine.
+//
+// Two costs limit the size of a shard. If a replica's move holds up the voters for half a TTL, each
+// session must be renewed through the log, which allows about 100,000 sessions with a short TTL. And
+// the end of a session frees all of its locks in one step, which takes about a second for 100,000
+// locks. A longer step can cost the shard its lease.
 package expiry

@@ -66,6 +66,10 @@ const StateLag = 256 << 10
 
 // storeOptions returns the options of the node's database, without a logger or event listener. The
 // caller must release the cache once the database is open.
+//
+// Pebble's value separation stays off. It gains about as much as the splits do, but Pebble 2.1.7 does
+// not check at startup that its value files exist, and panics if it cannot open one because of
+// corruption.
 func storeOptions(files vfs.FS) *pebble.Options {
 	o := &pebble.Options{
 		FS:                          files,

@@ -27,4 +27,10 @@
 // forwarding node therefore asks by RPC before each attempt. The answer only saves attempts, and
 // never admits a request. If the peer cannot be asked, the keys that it has refused share a backoff.
 // A peerLimiter bounds the attempts that a peer has not accepted.
+//
+// The signature covers the method, the URI, the shard and the origin, but neither the body nor the
+// other headers. Whoever reads a request's internal headers can pose as its client once, until the
+// signature is used or has expired. A node without the tag refuses unsigned requests that claim to be
+// forwarded, while a tagged node runs them with the address of their own connection. On an unsecured
+// cluster port, anyone can get the key.
 package httpproxy

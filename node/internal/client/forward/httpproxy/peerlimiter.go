@@ -14,7 +14,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/client/retry"
 )
 
-// Limits on the attempts of one handler with one peer. docs/internals/buffers.md lists them.
+// Limits on the attempts of one handler with one peer. Without them, a backlog opens so many
+// connections that every attempt times out. retry.Limit explains the first three.
 const (
 	minUnaccepted = 16
 	maxUnaccepted = 256

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// The sizes of windows. docs/internals/buffers.md lists them.
+// The sizes of windows, which bound the unread data of a stream. Only a fast reader's window grows, so
+// stalled clients cannot take much memory.
 const (
 	firstWindow = 128 << 10 // part of the protocol
 	maxWindow   = 4 << 20

@@ -129,11 +129,15 @@ func (s *Set) holdsGate(ctx context.Context) bool {
 		return hadWork || due
 	}
 	if !hadWork && (!due || s.overdue()) {
+		// The node may never get a key, for example because the set is small or runs only on demand.
+		// The rollout of a broken release then halts at a later node.
 		return false
 	}
 	if s.mayWorkOnPeer(ctx) {
 		return true
 	}
+	// No peer has working runs, as in a cold start, a shared outage, or the fix of a release that broke
+	// all nodes. Waiting would keep every process from serving.
 	s.excused.Store(true)
 	return false
 }

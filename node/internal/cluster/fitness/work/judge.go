@@ -32,7 +32,8 @@ const (
 	noTrialTime = 90 * time.Second
 	// gossipTime is how long planners may take to hear that the node is fit.
 	gossipTime = 3 * time.Second
-	// fewKeys is how many failing keys can be all that a node has by mere chance.
+	// fewKeys is how many failing keys can be all that a node has by mere chance. More keys that also
+	// fail on the peers look like a rotated password, so the gate stays closed for them.
 	fewKeys = 2
 	// maxFollowed limits the moved keys whose fate decides, and maxUnits the units in one message.
 	maxFollowed = 64
@@ -224,13 +225,17 @@ func (j *judge) compare(e evidence) {
 	}
 	switch f := e.peers.fateOf(j.move.followed); {
 	case f.fails > f.works+f.pending:
+		// The keys are at fault and not the node, as with a bad tenant or a shared outage.
 		j.blameless = j.blameless || !j.blamed
 		j.undoComparison(e.now, failsOnPeers)
 	case !j.unfit && j.harmsPeers(e):
+		// Each process may have a limit, such as its connections, and the move has overfilled the
+		// peers.
 		j.undo(e.now, peersGotWorse)
 	case f.works > 0 && f.works >= f.fails+f.pending:
 		j.convict(e)
 	case e.now.Sub(j.entered) >= verdictTime+j.move.proof-minProof:
+		// Runs that fail only after a long timeout get that much more time for their verdict.
 		j.undoComparison(e.now, noVerdict)
 	case e.peers.some(report.isWitness):
 		j.move.refuse(e)
