@@ -3,6 +3,7 @@ package shard
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
@@ -14,7 +15,8 @@ import (
 // happens, so no lease or session depends on it.
 
 const (
-	// maxCampaigns is the number of early campaigns for one lost leader.
+	// maxCampaigns is the number of early campaigns for one lost leader. Each campaign raises the term
+	// without a pre-vote, so a replica that keeps losing leaves the election to dragonboat's timer.
 	maxCampaigns = 3
 	// firstPollPause is the pause after the first leader poll without a majority. The voters notice
 	// a crash within a few milliseconds of each other.
@@ -107,9 +109,17 @@ func (rep *Replica) winsLeaderPoll(ctx context.Context, own *wire.CanvassReply) 
 }
 
 // askOpinions returns the opinion of each voter, or nil for this replica and for a voter that does not answer.
+//
+// A poll decides nothing without the opinions of a majority, so it waits for those for up to MajorityPoll.
+// LeaderPoll is too short for that if the majority needs a distant voter, because a minority's delay raises
+// no timeout. dragonboat's timer would then apply, and each split vote would add one to two election timeouts.
+// With a majority, the poll ends soon, because a leader whose machine is lost never answers.
 func (rep *Replica) askOpinions(ctx context.Context, voters []*wire.Replica) []*wire.CanvassReply {
-	ctx, cancel := context.WithTimeout(ctx, rep.rt.Timing().LeaderPoll)
+	t := rep.rt.Timing()
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, t.MajorityPoll)
 	defer cancel()
+	var opinions atomic.Int64 // of the other voters
 	return syncx.Map(voters, func(r *wire.Replica) *wire.CanvassReply {
 		if r.GetId() == rep.ID {
 			return nil
@@ -117,6 +127,11 @@ func (rep *Replica) askOpinions(ctx context.Context, voters []*wire.Replica) []*
 		q, reply := &wire.CanvassRequest{Header: rep.peers.Header(), Shard: uint32(rep.local.ID), Replica: r.GetId()}, &wire.CanvassReply{}
 		if rep.peers.Call(ctx, r.GetNode(), wire.MethodCanvass, q, reply) != nil {
 			return nil
+		}
+		if reply.GetOpinion() != wire.CanvassReply_ABSTAIN && opinions.Add(1) == int64(len(voters)/2) {
+			// Even after a late majority, the other voters get some time. One of them may be equally distant
+			// and a better candidate. If this replica missed that answer, both would campaign and split the vote.
+			time.AfterFunc(max(t.LeaderPoll-time.Since(began), t.Election/10), cancel)
 		}
 		return reply
 	})
@@ -147,6 +162,8 @@ func betterCandidate(a, b *wire.CanvassReply, preferred bool) bool {
 	case a.GetLastIndex() != b.GetLastIndex():
 		return a.GetLastIndex() > b.GetLastIndex()
 	case a.GetSlowApply() != b.GetSlowApply():
+		// A leader whose state machine hangs cannot apply its claim. It must pass the leadership on, and
+		// the failover then takes about 2 s.
 		return b.GetSlowApply()
 	}
 	return preferred

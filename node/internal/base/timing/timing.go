@@ -46,10 +46,11 @@ type Timings struct {
 	// ReplySlack is the part of Slack that a reply from a peer's memory needs right now.
 	ReplySlack time.Duration
 
-	Attempt    time.Duration // timeout of one attempt of a call
-	Silence    time.Duration // after which a voter considers its leader lost
-	LeaderPoll time.Duration // wait for the voters' opinions on a lost leader
-	Campaign   time.Duration // time that an election gets before another begins
+	Attempt      time.Duration // timeout of one attempt of a call
+	Silence      time.Duration // after which a voter considers its leader lost
+	LeaderPoll   time.Duration // wait for the voters' opinions on a lost leader
+	MajorityPoll time.Duration // limit of that wait while no majority has given an opinion
+	Campaign     time.Duration // time that an election gets before another begins
 
 	Traffic
 }
@@ -102,7 +103,8 @@ func For(floor, ceiling Timeouts, c Conditions) Timings {
 	t.LinkSlack = min(ceiling.Slack, roundTrips*max(shared, c.Own.Length))
 	t.ReplySlack = min(t.Slack, roundTrips*c.RoundTrip)
 	t.Attempt = max(t.Election*3/2, t.Slack*3/2, 500*time.Millisecond)
-	t.LeaderPoll = min(t.Election/10+quorum, t.Election/2)
+	t.MajorityPoll = t.Election / 2
+	t.LeaderPoll = min(t.Election/10+quorum, t.MajorityPoll)
 	// The leader poll ends as dragonboat's random timers begin to fire, which often split a slow vote.
 	t.Silence = max(floor.Election, t.Election*11/10-t.LeaderPoll)
 	t.Campaign = min(t.Election/4+2*quorum, t.Election)

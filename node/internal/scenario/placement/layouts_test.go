@@ -17,11 +17,6 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// randomElection bounds a failover that depends on Raft's random timers. A round takes up to two election
-// timeouts of 1 s, and ends in a split vote about one time in three if the two voters are 220 ms apart.
-// The bound allows for more than 20 rounds.
-const randomElection = 50 * time.Second
-
 // A layout describes the nodes of a cluster.
 type layout struct {
 	// zones has one letter for each node, which names its zone. A node with a capital letter calls Own.
@@ -54,11 +49,7 @@ func runLayout(t *testing.T, l layout, test func(t *testing.T, s *service)) {
 	harness.InBubble(t, func(t *testing.T) {
 		c := nodetest.New(t, len(l.zones), &nodetest.Options{Shards: l.shards, Replicas: l.replicas, Config: configure})
 		s := &service{Cluster: c, t: t, shards: l.shards, running: harness.NewOwnCounter()}
-		defer func() {
-			for _, stop := range s.stops {
-				stop()
-			}
-		}()
+		defer s.stopWork()
 		for i := range l.zones {
 			if l.zones[i] != zones[i] {
 				s.own(i)
@@ -71,6 +62,13 @@ func runLayout(t *testing.T, l layout, test func(t *testing.T, s *service)) {
 }
 
 func (s *service) own(i int) { s.stops = append(s.stops, s.running.Own(s.t, s.Cluster, i, 0)) }
+
+// stopWork ends all calls of Own.
+func (s *service) stopWork() {
+	for _, stop := range s.stops {
+		stop()
+	}
+}
 
 // restart restarts a worker.
 func (s *service) restart(i int) {
@@ -250,8 +248,7 @@ func TestLayout_TwoSites(t *testing.T) {
 		roundTrip, wantMost time.Duration
 	}{
 		"LowWeight": {weights: []int{20, 20, 20, 20, 1}, wantMost: 1500 * time.Millisecond},
-		// The tie-breaker answers a leader poll too late, so no voter campaigns early.
-		"Distant": {roundTrip: 220 * time.Millisecond, wantMost: randomElection},
+		"Distant":   {roundTrip: 220 * time.Millisecond, wantMost: 3 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runLayout(t, layout{zones: "AABB", later: "c", shards: 6, weights: tt.weights}, func(t *testing.T, s *service) {
