@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
 )
@@ -82,33 +81,4 @@ func (s *Shard) Add(ctx context.Context, key string, delta int64) (int64, error)
 	}
 	res, err := s.write(ctx, "add", &fsmpb.Op{Kind: &fsmpb.Op_Add{Add: &fsmpb.Add{Key: []byte(key), Delta: delta}}})
 	return res.GetNumber(), err
-}
-
-// DeletePrefix deletes the records whose keys begin with prefix. It returns their number and the
-// revision of the last change, which is 0 if there was nothing to delete. It affects only records,
-// never locks or sessions.
-//
-// Up to 1,024 records or 4 MiB of values are deleted in one atomic change. Larger deletions take
-// several changes. An error after the first change wraps [ErrUnknown] and means that some records
-// were deleted. Other errors are those of [Shard.Put].
-func (s *Shard) DeletePrefix(ctx context.Context, prefix string) (deleted int64, r Revision, err error) {
-	if len(prefix) > fsm.MaxKey {
-		return 0, 0, fmt.Errorf("delete prefix: %w: the prefix has %d bytes, at most %d are allowed", ErrTooLarge, len(prefix), fsm.MaxKey)
-	}
-	for {
-		res, err := s.write(ctx, "delete prefix", &fsmpb.Op{Kind: &fsmpb.Op_DeletePrefix{DeletePrefix: &fsmpb.DeletePrefix{Prefix: []byte(prefix)}}})
-		switch {
-		case err != nil && deleted > 0:
-			return deleted, r, fmt.Errorf("delete prefix %q: %w: %d records were deleted: %w", prefix, ErrUnknown, deleted, err)
-		case err != nil:
-			return 0, 0, err
-		}
-		deleted += int64(res.GetDeleted())
-		if res.GetDeleted() > 0 {
-			r = Revision(res.GetRevision())
-		}
-		if !res.GetMore() {
-			return deleted, r, nil
-		}
-	}
 }
