@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/storage/backup"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -224,7 +225,7 @@ func Inspect(r io.Reader) (BackupInfo, error) {
 // offline calls f with the environment of ctx, for work on a directory without a node.
 func offline[T any](ctx context.Context, f func(*env.Env) (*T, error)) (*T, error) {
 	if ctx.Err() != nil {
-		return nil, context.Cause(ctx)
+		return nil, syncx.Cause(ctx)
 	}
 	e, err := env.From(ctx)
 	if err != nil {

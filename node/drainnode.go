@@ -67,7 +67,7 @@ func (n *Node) drainPeer(ctx context.Context, cl *cluster, id string) error {
 			obstacle = "the node does not answer: " + err.Error()
 		}
 		if !syncx.Sleep(ctx, base.MaxPause) {
-			return fmt.Errorf("%s: %w", obstacle, context.Cause(ctx))
+			return fmt.Errorf("%s: %w", obstacle, syncx.Cause(ctx))
 		}
 	}
 }

@@ -5,9 +5,9 @@ import "github.com/oarlock/oarlock/node/internal/base"
 // Errors returned by this package. An error from a write means that the write was not done, unless
 // the error wraps [ErrUnknown], in which case the write may have been done or may still be done.
 //
-// If a call fails because its context ended, the error also wraps the context's cause. That cause
-// may be the error of another call, as happens with errgroup, and then says nothing about this
-// call.
+// If a call fails because its context ended, the error matches both the context's error and its
+// cause. That cause may be the error of another call, as happens with errgroup, and then says nothing
+// about this call.
 var (
 	// ErrClosed means that the node is closed or closing. The call did nothing, unless the error
 	// also wraps [ErrUnknown].

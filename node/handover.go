@@ -10,6 +10,7 @@ import (
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/departure"
 	"github.com/oarlock/oarlock/node/internal/shard"
 )
@@ -51,7 +52,7 @@ func (n *Node) HandOver(ctx context.Context) error {
 	n.announceStop(departure.Serving)
 	err = n.hooks.handOver.run(ctx, n.handOverShards)
 	lateErr := n.hooks.awaitLateWork(ctx)
-	if err := errors.Join(err, lateErr, context.Cause(ctx)); err != nil {
+	if err := errors.Join(err, lateErr, syncx.Cause(ctx)); err != nil {
 		return fmt.Errorf("hand over: %w", err)
 	}
 	return nil

@@ -136,7 +136,7 @@ func (n *Node) Health(ctx context.Context) (Health, error) {
 		stopped = <-found
 	}
 	if ctx.Err() != nil {
-		return Health{}, fmt.Errorf("health: %w", context.Cause(ctx))
+		return Health{}, fmt.Errorf("health: %w", syncx.Cause(ctx))
 	}
 	h := Health{Members: n.memberHealth(cl), Replicas: cl.Replicas()}
 	members := map[string]*MemberHealth{}

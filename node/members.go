@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 )
@@ -69,7 +70,7 @@ func (n *Node) WatchMembers(ctx context.Context) iter.Seq2[Member, error] {
 				return
 			}
 		}
-		err := context.Cause(ctx)
+		err := syncx.Cause(ctx)
 		if err == nil {
 			err = ErrClosed
 		}

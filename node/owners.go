@@ -9,6 +9,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // A ShardOwner reports which node owns a shard and under which token. A zero Member means that no
@@ -127,7 +128,7 @@ func (w *ownersWatch) wait(ctx context.Context, moved <-chan struct{}, poll <-ch
 		case <-poll:
 			return true
 		case <-ctx.Done():
-			w.yield(ShardOwner{}, fmt.Errorf("watch owners: %w", context.Cause(ctx)))
+			w.yield(ShardOwner{}, fmt.Errorf("watch owners: %w", syncx.Cause(ctx)))
 			return false
 		}
 	}

@@ -120,7 +120,7 @@ func (s *Shard) acquireRun(ctx context.Context, request *session.Request) (*sess
 			request.Wait = wait - time.Since(began) - pause
 		}
 		if !syncx.Sleep(ctx, pause) || wait > 0 && request.Wait <= 0 {
-			return nil, nil, maskAlreadyDone(errors.Join(fmt.Errorf("%w: %w", err, ErrJobsHeld), context.Cause(ctx)))
+			return nil, nil, maskAlreadyDone(errors.Join(fmt.Errorf("%w: %w", err, ErrJobsHeld), syncx.Cause(ctx)))
 		}
 	}
 }

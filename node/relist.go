@@ -105,7 +105,7 @@ func (w *watch) retryUntilOwner(ctx context.Context, do func() error) error {
 		case ctx.Err() != nil && !w.started:
 			return w.g.router.GaveUp(ctx, "list", false)
 		case ctx.Err() != nil:
-			return context.Cause(ctx)
+			return syncx.Cause(ctx)
 		case !errors.Is(err, ErrNoQuorum):
 			return err
 		}

@@ -162,7 +162,7 @@ func (s *Shard) awaitJobHold(ctx context.Context, job string, wait time.Duration
 		case <-expired:
 			return nil, fmt.Errorf("run once %q: %w: %w", job, ErrHeld, ErrJobsHeld)
 		case <-ctx.Done():
-			return nil, maskAlreadyDone(fmt.Errorf("run once %q: %w: %w: %w", job, ErrHeld, ErrJobsHeld, context.Cause(ctx)))
+			return nil, maskAlreadyDone(fmt.Errorf("run once %q: %w: %w: %w", job, ErrHeld, ErrJobsHeld, syncx.Cause(ctx)))
 		}
 	}
 	return nil, nil

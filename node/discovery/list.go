@@ -11,6 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
@@ -75,7 +76,7 @@ func Watch(ctx context.Context, n *node.Node, name string, opts *WatchOptions) (
 	case <-l.done:
 		err = l.Err()
 	case <-ctx.Done():
-		err = fmt.Errorf("watch service %q: %w: %w", name, node.ErrNoQuorum, context.Cause(ctx))
+		err = fmt.Errorf("watch service %q: %w: %w", name, base.NotDone(ctx), syncx.Cause(ctx))
 	}
 	l.Close()
 	return nil, err

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 const (
@@ -69,7 +71,7 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	var tried []string
 	var errs []error
 	for len(tried) < maxAttempts {
-		if err := context.Cause(req.Context()); err != nil {
+		if err := syncx.Cause(req.Context()); err != nil {
 			errs = append(errs, err)
 			break
 		}

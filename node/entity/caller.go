@@ -12,6 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/client/admission"
 	delivery "github.com/oarlock/oarlock/node/internal/client/call"
@@ -112,7 +113,7 @@ func (k *kind) retry(ctx context.Context, key string, q *pb.Request) (*pb.Reply,
 		case <-drainingOf(ctx):
 			return nil, fmt.Errorf("%w: %w: %w", node.ErrNoQuorum, call.ErrDraining, errorOf(reply, nil))
 		case <-ctx.Done(): // The context's cause may be the outcome of another call, so it is left out.
-			return nil, fmt.Errorf("%w: %w: %w", node.ErrNoQuorum, errorOf(reply, nil), ctx.Err())
+			return nil, fmt.Errorf("%w: %w: %w", base.NotDone(ctx), errorOf(reply, nil), ctx.Err())
 		}
 	}
 }

@@ -65,10 +65,10 @@ func (g *Guard) Do(ctx context.Context, resource string, token uint64, fn func(c
 	case e.turn <- struct{}{}:
 		defer func() { <-e.turn }()
 	case <-ctx.Done():
-		return fmt.Errorf("wait for %q with token %d: %w", resource, token, context.Cause(ctx))
 	}
 	if ctx.Err() != nil { // select picks at random
-		return fmt.Errorf("wait for %q with token %d: %w", resource, token, context.Cause(ctx))
+		// The error also matches ctx.Err, whose text the precision leaves out.
+		return fmt.Errorf("wait for %q with token %d: %w%.0w", resource, token, context.Cause(ctx), ctx.Err())
 	}
 	if err := e.show(resource, token); err != nil {
 		return err

@@ -83,7 +83,8 @@ func (g *Generator) Next(ctx context.Context) (int64, error) {
 	select {
 	case b = <-g.block:
 	case <-ctx.Done():
-		return 0, fmt.Errorf("next ID of %q: %w", g.name, context.Cause(ctx))
+		// The error also matches ctx.Err, whose text the precision leaves out.
+		return 0, fmt.Errorf("next ID of %q: %w%.0w", g.name, context.Cause(ctx), ctx.Err())
 	}
 	defer func() { g.block <- b }()
 	if b.left == 0 {

@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -36,10 +37,10 @@ func (p *Pool) OwnerOf(key string) Owner {
 func (p *Pool) WatchOwners(ctx context.Context) iter.Seq2[Owner, error] {
 	type seen struct{ id, addr string }
 	return func(yield func(Owner, error) bool) {
-		ctx, cancel := p.bind(ctx)
+		bound, cancel := p.bind(ctx)
 		defer cancel(nil)
 		var last []seen
-		for ctx.Err() == nil {
+		for bound.Err() == nil {
 			changed, v := p.viewChanged.Next(), p.view.Load()
 			members, incomplete := p.members(v)
 			all := len(last) != v.Partitions
@@ -56,12 +57,12 @@ func (p *Pool) WatchOwners(ctx context.Context) iter.Seq2[Owner, error] {
 				}
 			}
 			if incomplete {
-				syncx.Sleep(ctx, retryInterval)
+				syncx.Sleep(bound, retryInterval)
 			} else {
-				_ = syncx.Await(ctx, changed)
+				_ = syncx.Await(bound, changed)
 			}
 		}
-		yield(Owner{}, fmt.Errorf("watch the owners of pool %q: %w", p.name, context.Cause(ctx)))
+		yield(Owner{}, fmt.Errorf("watch the owners of pool %q: %w", p.name, cmp.Or(syncx.Cause(ctx), context.Cause(bound))))
 	}
 }
 

@@ -74,8 +74,8 @@ func Open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool
 	for base.IsOutage(err) && syncx.Sleep(ctx, retryInterval) { // Each call gives up after RequestTimeout.
 		p, err = open(ctx, n, name, partitions)
 	}
-	if cause := context.Cause(ctx); base.IsOutage(err) && !errors.Is(err, cause) {
-		err = fmt.Errorf("%w: %w", err, cause)
+	if base.IsOutage(err) && !errors.Is(err, context.Cause(ctx)) {
+		err = fmt.Errorf("%w: %w", err, syncx.Cause(ctx))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open pool %.200q: %w", name, err)

@@ -181,5 +181,5 @@ func (s *localSet) awaitPlacement(ctx context.Context) (*placement, error) {
 		case <-ctx.Done():
 		}
 	}
-	return nil, context.Cause(ctx)
+	return nil, syncx.Cause(ctx)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // The errors of the public API. Package node exports and documents them.
@@ -58,13 +59,22 @@ var ErrNoSession = errors.New("session has ended")
 var ErrSessionEnded = fmt.Errorf("%w: the session ended before its outcome was known", ErrUnknown)
 
 // ContextError returns the error for a call whose context ended: ErrUnknown if an attempt may have
-// been proposed, and ErrNoQuorum otherwise.
+// been proposed, and NotDone otherwise.
 func ContextError(ctx context.Context, what string, maybe bool) error {
-	kind := ErrNoQuorum
+	kind := NotDone(ctx)
 	if maybe {
 		kind = ErrUnknown
 	}
-	return fmt.Errorf("%s: %w: %w", what, kind, context.Cause(ctx))
+	return fmt.Errorf("%s: %w: %w", what, kind, syncx.Cause(ctx))
+}
+
+// NotDone returns ErrNoQuorum for a call that did nothing before ctx ended. A cancellation says nothing
+// about the cluster, so the text then blames no quorum.
+func NotDone(ctx context.Context) error {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return Mark(errors.New("interrupted"), ErrNoQuorum)
+	}
+	return ErrNoQuorum
 }
 
 // IsShardReply reports whether err matches target because the shard replied so. An error can also

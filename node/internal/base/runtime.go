@@ -91,7 +91,7 @@ func (rt *Runtime) Stopping() bool {
 }
 
 // Cancel ends Ctx with ClosedErr as the cause.
-func (rt *Runtime) Cancel() { rt.cancel(rt.ClosedErr()) }
+func (rt *Runtime) Cancel() { rt.cancel(syncx.StopCause{Err: rt.ClosedErr()}) }
 
 // FlushLog waits until Log has written all lines, for a second at most.
 func (rt *Runtime) FlushLog() {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/crdt/internal/crdtpb"
 	"github.com/oarlock/oarlock/node/crdt/internal/state"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
@@ -120,7 +121,7 @@ func (c *conversation) pull(ctx context.Context, theirs *crdtpb.Version) error {
 		select {
 		case <-busy:
 		case <-ctx.Done():
-			return context.Cause(ctx)
+			return syncx.Cause(ctx)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
@@ -45,7 +46,7 @@ func (r *Replica) awaitMembers(ctx context.Context) error {
 		case len(status.Problems) == 0 || slices.ContainsFunc(status.Members, r.seemsReachable):
 			return nil
 		case ctx.Err() != nil:
-			return context.Cause(ctx)
+			return syncx.Cause(ctx)
 		case time.Since(began) > bridge.Allow(r.node, requestTimeout):
 			return fmt.Errorf("this node sees no other node: %s", status.Problems[0])
 		}

@@ -19,7 +19,7 @@ func (m *Mutex) Lock(ctx context.Context) error {
 	if m.sem.TryAcquire(1) || m.sem.Acquire(ctx, 1) == nil {
 		return nil
 	}
-	return context.Cause(ctx)
+	return Cause(ctx)
 }
 
 // Unlock releases the mutex.

@@ -31,7 +31,7 @@ func (r *RateGate) Wait(ctx context.Context, d time.Duration) error {
 	defer r.mu.Unlock()
 	now := time.Now()
 	if wait := r.free.Sub(now); wait > 0 && !Sleep(ctx, wait) {
-		return context.Cause(ctx)
+		return Cause(ctx)
 	}
 	if earliest := now.Add(-rateGateCredit); r.free.Before(earliest) {
 		r.free = earliest

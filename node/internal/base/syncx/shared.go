@@ -34,7 +34,7 @@ func (s *SharedCall[T]) DoSince(ctx context.Context, mark uint64, call func() (T
 	case s.busy <- struct{}{}:
 		defer func() { <-s.busy }()
 	case <-ctx.Done():
-		return zero, context.Cause(ctx)
+		return zero, Cause(ctx)
 	}
 	if s.number <= mark {
 		number := s.begun.Add(1)

@@ -138,6 +138,9 @@ func (t *Target) gaveUp(ctx context.Context, outcome, cause error) error {
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= 0 {
 		<-ctx.Done() // The handler's timer may have fired first.
 	}
+	if outcome == base.ErrNoQuorum {
+		outcome = base.NotDone(ctx)
+	}
 	err := outcome
 	for _, e := range []error{cause, t.closed(), ctx.Err(), causeOf(ctx)} {
 		if e != nil && !errors.Is(err, e) {

@@ -62,7 +62,7 @@ func (f *Feed) changesVia(ctx context.Context, q *wire.ChangesRequest, limit tim
 		cancel()
 		switch {
 		case ctx.Err() != nil:
-			return nil, context.Cause(ctx)
+			return nil, syncx.Cause(ctx)
 		case failed != nil:
 			err = failed
 			f.router.Unanswered()

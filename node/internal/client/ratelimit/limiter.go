@@ -130,7 +130,7 @@ func (l *Limiter) ended(ctx context.Context) error {
 	case l.s.rt.Ctx.Err() != nil:
 		return l.s.rt.ClosedErr()
 	case ctx.Err() != nil:
-		return context.Cause(ctx)
+		return syncx.Cause(ctx)
 	}
 	return nil
 }

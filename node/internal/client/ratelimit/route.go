@@ -52,7 +52,7 @@ func (r *route) take(ctx context.Context, q request) (decision, error) {
 		select {
 		case <-b.done:
 		case <-ctx.Done():
-			return decision{}, context.Cause(ctx)
+			return decision{}, syncx.Cause(ctx)
 		}
 		if d := b.decisions[i]; d.served() {
 			return d, nil
@@ -102,7 +102,7 @@ func (r *route) awaitLane(ctx context.Context) (*lane, error) {
 		case left <= 0 || r.s.rt.Ctx.Err() != nil || time.Since(began) > r.s.rt.MaxAttemptTimeout():
 			return nil, r.noOwner(outdated)
 		case !syncx.SleepOrWake(ctx, done, left):
-			return nil, context.Cause(ctx)
+			return nil, syncx.Cause(ctx)
 		}
 		if found := r.lane.Load(); found != nil {
 			return found, nil

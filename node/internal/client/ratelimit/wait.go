@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/client/gcra"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 )
@@ -46,7 +47,7 @@ func (l *Limiter) Wait(ctx context.Context, key string, tokens int64) (err error
 		}
 		r = queue.last
 	case <-ctx.Done():
-		err = context.Cause(ctx)
+		err = syncx.Cause(ctx)
 	}
 	l.calls[outcomeOf(r, err)].Add(1)
 	return err

@@ -80,7 +80,7 @@ func (r *Router) Ready(ctx context.Context) error {
 			continue
 		}
 		if owned { // The problem is with this node, not with the shard.
-			return fmt.Errorf("shard %d has an owner, but the local replica has not caught up or receives nothing from it: %w", r.Local.ID, context.Cause(ctx))
+			return fmt.Errorf("shard %d has an owner, but the local replica has not caught up or receives nothing from it: %w", r.Local.ID, syncx.Cause(ctx))
 		}
 		return r.GaveUp(ctx, "wait until replicas have caught up", false)
 	}

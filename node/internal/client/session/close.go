@@ -39,7 +39,7 @@ const (
 // is still current.
 func (s *Session) close(ctx context.Context, guards ...*fsmpb.Guard) error {
 	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("close session: %w", context.Cause(ctx))
+		return fmt.Errorf("close session: %w", syncx.Cause(ctx))
 	}
 	s.closeStage.CompareAndSwap(0, closeBegun)
 	s.hold.Release()

@@ -50,7 +50,7 @@ func (g *Grant) release(ctx context.Context, op *fsmpb.Op) (_ *fsmpb.Result, err
 	}
 	defer g.releasing.Unlock()
 	if ctx.Err() != nil {
-		return nil, context.Cause(ctx)
+		return nil, syncx.Cause(ctx)
 	}
 	if err := g.beginRelease(); err != nil {
 		return nil, err

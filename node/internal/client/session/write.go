@@ -50,7 +50,7 @@ func (m *Manager) Write(ctx context.Context, v View, what string, op *fsmpb.Op) 
 	if fits {
 		defer pending.writeBytes.Release(int64(size))
 	} else if err != nil && ctx.Err() != nil && !errors.Is(err, base.ErrOverloaded) {
-		err = fmt.Errorf("%w: %w", m.refuse(base.MaxPendingBytes>>20, "MiB of pending writes"), context.Cause(ctx))
+		err = fmt.Errorf("%w: %w", m.refuse(base.MaxPendingBytes>>20, "MiB of pending writes"), syncx.Cause(ctx))
 	}
 	if err != nil {
 		return nil, admission.Wrap(what, string(keyOf(op)), err)
@@ -75,7 +75,7 @@ func untilAdmitted(ctx context.Context, write func() (*fsmpb.Result, error)) (*f
 		}
 		pause = syncx.Backoff(pause, base.MaxPause, time.Second)
 		if !syncx.Sleep(ctx, pause) {
-			return nil, fmt.Errorf("%w: %w", err, context.Cause(ctx))
+			return nil, fmt.Errorf("%w: %w", err, syncx.Cause(ctx))
 		}
 	}
 }
@@ -103,6 +103,10 @@ func (m *Manager) write(ctx context.Context, v View, what string, op *fsmpb.Op) 
 				continue
 			}
 			return nil, fmt.Errorf("%s: %w", what, m.rt.SessionEndedErr())
+		}
+		// The end of the session has interrupted the write, so the error must not match context.Canceled.
+		if ctx.Err() == nil && sctx.Err() != nil && errors.Is(err, context.Canceled) {
+			return nil, fmt.Errorf("%s: %w: %w", what, base.ErrUnknown, context.Cause(sctx))
 		}
 		return base.CheckResult(what, res, err)
 	}

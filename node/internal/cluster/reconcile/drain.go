@@ -81,12 +81,12 @@ func (rc *Reconciler) Drain(ctx context.Context, otherWork func() error) error {
 			continue
 		}
 		if len(left) == 0 && other != nil {
-			return fmt.Errorf("drain: %w: %w", other, context.Cause(ctx))
+			return fmt.Errorf("drain: %w: %w", other, syncx.Cause(ctx))
 		} else if len(left) == 0 {
-			return fmt.Errorf("drain: other nodes may not know of the drain yet: %w", context.Cause(ctx))
+			return fmt.Errorf("drain: other nodes may not know of the drain yet: %w", syncx.Cause(ctx))
 		}
 		stuck := fmt.Errorf("drain: this node still has replicas of shards %s: %s", strings.Join(left, ", "), rc.drainObstacle())
-		return errors.Join(stuck, other, context.Cause(ctx))
+		return errors.Join(stuck, other, syncx.Cause(ctx))
 	}
 }
 

@@ -72,7 +72,7 @@ func (s *Service) planNow(ctx context.Context, o Options) (Plan, error) {
 		missing = set(missing, x.Missing)
 	}
 	v := s.survey(ctx, s.members(true), reportRequest{Probe: missing})
-	if err := cmp.Or(context.Cause(ctx), s.checkSilent(v), s.checkComplete(v)); err != nil {
+	if err := cmp.Or(syncx.Cause(ctx), s.checkSilent(v), s.checkComplete(v)); err != nil {
 		return Plan{}, err
 	}
 	plan, err := s.plan(v, o)

@@ -55,7 +55,7 @@ func (c *coordinator) run(ctx context.Context) error {
 		refused := errors.Is(err, base.ErrConflict) || errors.Is(err, base.ErrInvalid) || errors.Is(err, base.ErrNoSpace)
 		// The pause is random, so that one of two coordinators gets ahead.
 		if refused || attempt == maxAttempts || !syncx.Sleep(ctx, rand.N(c.Runtime.AttemptTimeout())) {
-			return errors.Join(err, context.Cause(ctx))
+			return errors.Join(err, syncx.Cause(ctx))
 		}
 	}
 }

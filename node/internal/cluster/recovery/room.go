@@ -71,7 +71,7 @@ func (s *Service) measureAll(ctx context.Context, v survey, steps []Step) (budge
 		case err == nil:
 			b.measured[id] = results[i]
 		case ctx.Err() != nil:
-			return b, context.Cause(ctx)
+			return b, syncx.Cause(ctx)
 		case !errors.Is(err, base.ErrNotFound): // The cause is only text, because it may say ErrClosed of another node.
 			return b, fmt.Errorf("%w: node %s cannot measure its copies, so try again or stop it: %v", base.ErrNoQuorum, s.name(id), err)
 		}

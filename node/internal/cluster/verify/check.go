@@ -56,7 +56,7 @@ func (s *Service) Check(ctx context.Context, onProgress func(Progress)) (Report,
 		c.progress.Done++
 	}
 	if ctx.Err() != nil {
-		return Report{}, context.Cause(ctx)
+		return Report{}, syncx.Cause(ctx)
 	}
 	c.finishReport()
 	if err := s.store(ctx, c.report, c.verdict); err != nil {

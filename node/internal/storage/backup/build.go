@@ -10,6 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/node/internal/storage/disk"
@@ -148,7 +149,7 @@ func (b *builder) readSection(ctx context.Context, file io.ReadSeeker, s *Sectio
 		}
 		b.meter.reach(b.meter.Bytes + int64(len(payload)))
 	}
-	return context.Cause(ctx)
+	return syncx.Cause(ctx)
 }
 
 // A sorter is a visitor that imports what a restore keeps and reports what it drops.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/raft"
 )
 
@@ -124,7 +125,7 @@ func exportAll(ctx context.Context, from *fsm.Snapshot, v fsm.Visitor, beforePag
 			return err
 		}
 		position, err = from.Export(position, pageBytes, v)
-		err = cmp.Or(err, context.Cause(ctx))
+		err = cmp.Or(err, syncx.Cause(ctx))
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/env"
 )
 
@@ -48,7 +49,7 @@ func InspectUpTo(ctx context.Context, r io.Reader, newest uint32) (*Info, error)
 			return nil, err
 		}
 	}
-	return nil, context.Cause(ctx)
+	return nil, syncx.Cause(ctx)
 }
 
 func readHeader(frames *frameReader) (*Info, error) {

@@ -69,7 +69,7 @@ func Restore(ctx context.Context, e *env.Env, dir string, from []io.ReadSeeker, 
 		return nil, err
 	}
 	if !syncx.Sleep(ctx, clockWait(e.Date(), r.Backups)) {
-		return nil, context.Cause(ctx)
+		return nil, syncx.Cause(ctx)
 	}
 	if err := r.plan(e.Date(), o); err != nil {
 		return nil, err

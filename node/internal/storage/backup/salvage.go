@@ -11,6 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/raft"
 	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
@@ -198,7 +199,7 @@ func (r *replay) apply(ctx context.Context, m *fsm.Machine) error {
 	r.last = raftlog.Entry{Index: max(m.Applied(), bounds.Snapshot), Term: bounds.SnapshotTerm}
 	return raftlog.Walk(r.db, r.shard, r.replica, r.last.Index+1, math.MaxUint64, func(e raftlog.Entry) error {
 		if ctx.Err() != nil {
-			return context.Cause(ctx)
+			return syncx.Cause(ctx)
 		}
 		if e.Index != r.last.Index+1 {
 			return fmt.Errorf("entry %d is missing", r.last.Index+1)

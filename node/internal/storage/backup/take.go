@@ -100,7 +100,7 @@ func (t *Taker) copyShard(ctx context.Context, out *writer, local *shard.Local) 
 			out.warn("shard %d may be wrong: no healthy replica answered, so it was read from node %s, although %s", local.ID, t.Peers.Label(r.node), r.doubt)
 		}
 		if err != nil && ctx.Err() != nil {
-			return context.Cause(ctx)
+			return syncx.Cause(ctx)
 		}
 		if err == nil || out.err(ctx) != nil {
 			return err
@@ -173,7 +173,7 @@ func (t *Taker) openNewest(ctx context.Context, local *shard.Local, accepted sha
 	if doubt != nil {
 		return nil, doubt
 	}
-	return nil, errors.Join(context.Cause(ctx), err)
+	return nil, errors.Join(syncx.Cause(ctx), err)
 }
 
 // sources returns the nodes that may have a replica of the shard: this node first, and nodes that

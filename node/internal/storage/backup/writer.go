@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/storage/writeback"
 )
 
@@ -49,7 +50,7 @@ func (w *writer) copy(ctx context.Context, c Copy, src source) error {
 	s := &Section{Copy: c}
 	for !last {
 		if ctx.Err() != nil {
-			return context.Cause(ctx)
+			return syncx.Cause(ctx)
 		}
 		var items []byte
 		var err error
@@ -77,7 +78,7 @@ func (w *writer) err(ctx context.Context) error {
 	if w.frames.err != nil {
 		return w.frames.err
 	}
-	return context.Cause(ctx)
+	return syncx.Cause(ctx)
 }
 
 func (w *writer) warn(format string, args ...any) {
