@@ -17,6 +17,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/client/session"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -55,14 +56,19 @@ func (s *Shard) Campaign(ctx context.Context, name string, value []byte) (*Leade
 }
 
 // Resign releases the leadership. It behaves like [Lock.Unlock].
-func (l *Leadership) Resign(ctx context.Context) error { return l.inner().Resign(ctx) }
+func (l *Leadership) Resign(ctx context.Context) error {
+	if l == nil {
+		return fmt.Errorf("resign: %w", ErrNotHeld)
+	}
+	return l.inner().Resign(ctx)
+}
 
 // Proclaim publishes a new value of at most 64 KiB under the same token.
 //
 // It returns [ErrLost] or [ErrNotHeld], and changes nothing, if this node is no longer the leader.
 // Its other errors are those of [Shard.Put].
 func (l *Leadership) Proclaim(ctx context.Context, value []byte) error {
-	if l.grant == nil {
+	if l == nil || l.grant == nil {
 		return fmt.Errorf("proclaim: %w", ErrNotHeld)
 	}
 	if len(value) > fsm.MaxLockValue {
@@ -82,7 +88,7 @@ func (l *Leadership) Proclaim(ctx context.Context, value []byte) error {
 //   - [ErrFenced] if the leadership was won through a guarded view whose guard is no longer
 //     current. Release it with [Leadership.Resign].
 func (l *Leadership) Transfer(ctx context.Context, to string) error {
-	if l.grant == nil {
+	if l == nil || l.grant == nil {
 		return fmt.Errorf("transfer: %w", ErrNotHeld)
 	}
 	if len(to) == 0 || len(to) > fsm.MaxNode || !utf8.ValidString(to) {
@@ -92,7 +98,8 @@ func (l *Leadership) Transfer(ctx context.Context, to string) error {
 }
 
 // Lead campaigns in the named election and runs fn whenever this node is the leader. It is meant
-// for work that never ends; use [Shard.RunOnce] for work that does.
+// for work that never ends; use [Shard.RunOnce] for work that does. One node tends to lead all
+// elections, so use package node/task to spread many such functions over the nodes.
 //
 // The context passed to fn ends with the leadership, and Lead releases the leadership only after fn
 // has returned. If fn fails, Lead resigns and campaigns again after a random backoff of up to 10 s. If
@@ -104,7 +111,7 @@ func (l *Leadership) Transfer(ctx context.Context, to string) error {
 //
 // Lead returns nil once fn returns nil while this node is still the leader. The next node that is
 // waiting in Lead then runs its own fn. Otherwise Lead returns the cause of ctx, or an error that
-// makes campaigning impossible, such as [ErrClosed].
+// makes campaigning impossible, such as [ErrClosed]. The log and Health warn if a deadline of ctx ends Lead.
 //
 // [Node.HandOver] and [Node.Shutdown] cancel the context of fn with the cause [ErrHandedOver], and
 // wait for fn for up to [Config.DrainTimeout]. If fn outlasts Shutdown, the leadership is left to
@@ -117,7 +124,8 @@ func (s *Shard) Lead(ctx context.Context, name string, fn func(context.Context, 
 	if strings.HasPrefix(name, keyspace.Prefix) {
 		return s.lead(ctx, name, fn)
 	}
-	return s.n.untilHandOver(ctx, fmt.Sprintf("lead %q", name), func(ctx context.Context) error { return s.reportedLead(ctx, name, fn) })
+	err := s.n.untilHandOver(ctx, fmt.Sprintf("lead %q", name), func(ctx context.Context) error { return s.reportedLead(ctx, name, fn) })
+	return bridge.WorkEnded(ctx, s.n, fmt.Sprintf("Lead %.128q", name), err)
 }
 
 func (s *Shard) lead(ctx context.Context, name string, fn func(context.Context, *Leadership) error) error {

@@ -138,7 +138,7 @@ func (l *Live[T]) fail(err error, frozen *frozenValue) {
 	l.set(was)
 }
 
-// Load returns the last good value.
+// Load returns the last good value. All callers share its maps, slices and pointers, so do not modify them.
 func (l *Live[T]) Load() T {
 	s := l.state.Load()
 	if s.frozen != nil {

@@ -9,17 +9,12 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
-const (
-	// A program may cancel its contexts before it stops its node. A canceled context with a deadline is
-	// probably a timeout with a deferred cancel. Any other context may be that of a signal, after which
-	// the program still serves requests for a while.
-	canceledTimeoutGrace = 2 * time.Second
-	canceledGrace        = time.Minute
-	// frozenWarningTime is how long Health names a frozen value. A later Load repeats the warning.
-	frozenWarningTime = 5 * time.Minute
-)
+// canceledGrace is like bridge.CanceledTimeoutGrace, for a context without a deadline. That context may
+// belong to a signal, after which the program still serves requests for a while.
+const canceledGrace = time.Minute
 
 // A frozenValue is a Live value whose context has ended while its node is running.
 type frozenValue struct {
@@ -39,8 +34,8 @@ func freeze(ctx context.Context, s *Shard, key string) *frozenValue {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		f.warn()
 	case hasDeadline:
-		f.quietUntil = time.Now().Add(canceledTimeoutGrace)
-		time.AfterFunc(canceledTimeoutGrace, f.log)
+		f.quietUntil = time.Now().Add(bridge.CanceledTimeoutGrace)
+		time.AfterFunc(bridge.CanceledTimeoutGrace, f.log)
 	default:
 		f.quietUntil = time.Now().Add(canceledGrace)
 	}
@@ -59,7 +54,8 @@ func (f *frozenValue) log() {
 	}
 }
 
-// warn logs the value and names it in Health, unless its record already has a warning.
+// warn logs the value and names it in Health, unless its record already has a warning. Once
+// the warning has ended, a later Load repeats it.
 func (f *frozenValue) warn() {
 	n := f.shard.n
 	if f.quiet() {
@@ -68,6 +64,6 @@ func (f *frozenValue) warn() {
 	w := base.Work{Kind: base.WorkLive, Name: f.key, Key: strconv.Itoa(f.shard.ID())}
 	if n.rt.Failures.SetWarning(w, f.warning) {
 		f.log()
-		time.AfterFunc(frozenWarningTime, func() { n.rt.Failures.SetWarning(w, "") })
+		time.AfterFunc(bridge.EndedWarningTime, func() { n.rt.Failures.SetWarning(w, "") })
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/hold"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/shard"
 )
@@ -114,7 +115,7 @@ func (o Ownership) Context(parent context.Context) context.Context {
 //
 // Own blocks until ctx ends or the node stops, and then until all of its callbacks have returned.
 // It returns the cause of ctx or [ErrClosed]. It fails at once with [ErrInvalid] if fn is nil or
-// opts is out of range.
+// opts is out of range. The log and [Node.Health] warn if a deadline of ctx ends the work.
 //
 // # Fencing
 //
@@ -132,7 +133,7 @@ func (o Ownership) Context(parent context.Context) context.Context {
 // The context passed to fn is canceled when ctx ends, when the ownership is lost, and at every
 // planned handover, which includes every rollout. The callback must then return promptly, because
 // the handover waits for it for up to [Config.DrainTimeout]. Check the context between units of
-// work.
+// work. The context also ends when fn returns, so a callback that only starts a goroutine does no work.
 //
 // Some work must not be interrupted halfway, such as a payment and its record. Run it under
 // [context.WithoutCancel] with a timeout shorter than DrainTimeout, and write through the guarded
@@ -182,7 +183,8 @@ func (n *Node) Own(ctx context.Context, opts *OwnOptions, fn func(context.Contex
 	}
 	set, leave := n.net.fitness.Work.JoinCallbacks(ctx, work.Name{Kind: base.WorkOwn}, work.Shards)
 	defer leave()
-	return n.workers.Run(ctx, opts.Name, set, opts.Max, userShards, func(ctx context.Context, o *shard.Ownership) error {
+	err := n.workers.Run(ctx, opts.Name, set, opts.Max, userShards, func(ctx context.Context, o *shard.Ownership) error {
 		return fn(ctx, Ownership{o, n})
 	})
+	return bridge.WorkEnded(ctx, n, base.DescribeOwn(opts.Name), err)
 }

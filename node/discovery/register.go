@@ -98,7 +98,7 @@ func Register(ctx context.Context, n *node.Node, s Service, opts *RegisterOption
 	}
 	r := &registrar{rt: bridge.Of(n).Runtime, shard: n.Shard(s.Name), name: s.Name, value: value, opts: o.withDefaults(), reporter: newReporter(n, instance)}
 
-	ctx, cancel := context.WithCancelCause(base.InBackground(ctx))
+	running, cancel := context.WithCancelCause(base.InBackground(ctx))
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel(nil)
@@ -106,7 +106,7 @@ func Register(ctx context.Context, n *node.Node, s Service, opts *RegisterOption
 		select {
 		case <-n.Done():
 			cancel(fmt.Errorf("register %q: %w", s.Name, errors.Join(node.ErrClosed, n.Err())))
-		case <-ctx.Done():
+		case <-running.Done():
 		}
 	})
 
@@ -125,7 +125,7 @@ func Register(ctx context.Context, n *node.Node, s Service, opts *RegisterOption
 	}
 	defer remove()
 
-	err = r.run(ctx)
+	err = bridge.WorkEnded(ctx, n, fmt.Sprintf("the registration of service %q", s.Name), r.run(running))
 	time.Sleep(time.Until(r.delistedAt.Add(r.opts.Linger)))
 	if r.delistErr != nil {
 		return errors.Join(err, fmt.Errorf("delist %q: %w", s.Name, r.delistErr))

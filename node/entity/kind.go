@@ -152,4 +152,6 @@ func (k *Kind[S]) OnUpgrade(fn func(version uint32, stored []byte) (S, error)) {
 // Serve blocks until ctx ends, the pool is closed or the node stops, and then until its handlers have
 // returned. It returns the cause of ctx or node.ErrClosed. It fails at once with node.ErrConflict if
 // this node already serves the kind.
-func (k *Kind[S]) Serve(ctx context.Context) error { return newServer(k.kind).serve(ctx) }
+func (k *Kind[S]) Serve(ctx context.Context) error {
+	return bridge.WorkEnded(ctx, k.kind.n, fmt.Sprintf("Serve of kind %q", k.Name()), newServer(k.kind).serve(ctx))
+}

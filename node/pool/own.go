@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // Own makes this node a worker of the pool, and runs fn for every partition that the node holds,
@@ -70,7 +71,7 @@ func (p *Pool) Serve(ctx context.Context, fn func(context.Context, *Partition) e
 
 func (p *Pool) taskError(ctx context.Context, verb string, err error) error {
 	if cause := context.Cause(ctx); cause != nil && errors.Is(err, cause) {
-		return cause
+		return bridge.WorkEnded(ctx, p.n, fmt.Sprintf("the work of pool %q", p.name), cause)
 	}
 	return fmt.Errorf("%s pool %q: %w", verb, p.name, err)
 }

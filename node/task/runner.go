@@ -71,7 +71,7 @@ func (s *Set[T]) Run(ctx context.Context, fn func(context.Context, *Task[T]) err
 	}
 	c := &runCall{localSet: l, opts: s.opts, work: call, stalls: newStalls(l), onDemand: newLimit(s.opts.MaxOnDemand)}
 	c.starting = newStartQueue(s.opts.MaxStarting, &c.stalls.place)
-	return c.runPlacements(base.InBackground(ctx))
+	return bridge.WorkEnded(ctx, l.n, fmt.Sprintf("task set %q", l.name), c.runPlacements(base.InBackground(ctx)))
 }
 
 // A runCall is one call of Set.Run.
@@ -121,7 +121,7 @@ type runner struct {
 func (c *runCall) runUnder(ctx context.Context, p *placement) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(p.life, func() { cancel(cmp.Or(context.Cause(c.rt.Ctx), node.ErrHandedOver)) })() // Runs at most once.
+	defer context.AfterFunc(p.life, func() { cancel(cmp.Or(syncx.Cause(c.rt.Ctx), node.ErrHandedOver)) })() // Runs at most once.
 	r := &runner{runCall: c, pool: p.pool, mirrors: map[int]*mirror{}}
 	if nameOf(p.pool) == nameOf(c.opts.Pool) {
 		r.pool = c.opts.Pool

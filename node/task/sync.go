@@ -48,11 +48,10 @@ func (s *Set[T]) Sync(ctx context.Context, interval time.Duration, list func(con
 	if list == nil || interval <= 0 {
 		return fmt.Errorf("sync task set %q: %w: give a function and a positive interval", l.name, node.ErrInvalid)
 	}
-	ctx = base.InBackground(ctx)
 	shard, election := l.n.Shard(l.name), keyspace.TaskSync(l.name)
 	rounds := bridge.TrackTerms(shard, election, l.syncWork())
 	defer rounds.Close()
-	return shard.Lead(ctx, election, func(ctx context.Context, leader *node.Leadership) error {
+	err := shard.Lead(base.InBackground(ctx), election, func(ctx context.Context, leader *node.Leadership) error {
 		for {
 			began := time.Now()
 			err := s.syncOnce(ctx, leader, max(interval, minListTimeout), list)
@@ -70,6 +69,7 @@ func (s *Set[T]) Sync(ctx context.Context, interval time.Duration, list func(con
 			}
 		}
 	})
+	return bridge.WorkEnded(ctx, l.n, fmt.Sprintf("Sync of task set %q", l.name), err)
 }
 
 func (s *localSet) syncWork() base.Work { return base.Work{Kind: base.WorkSync, Name: s.name} }

@@ -1,0 +1,52 @@
+package bridge
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+)
+
+const (
+	// CanceledTimeoutGrace delays the warning about a context with a deadline that was canceled. That is
+	// probably a timeout with a deferred cancel, but a program may also be about to stop its node.
+	CanceledTimeoutGrace = 2 * time.Second
+	// EndedWarningTime is how long Health names something that has ended with its context.
+	EndedWarningTime = 5 * time.Minute
+
+	workEnded base.WorkKind = "ended" // the kind of those warnings
+)
+
+// WorkEnded takes the result of a call that runs until ctx ends, such as Own, and returns the result for
+// the user. If ctx has ended the call, the result also matches ctx.Err.
+//
+// If ctx also has a deadline, WorkEnded warns that the work has stopped. Such a context usually belongs to
+// a start-up hook, and the go statement in that hook drops the result.
+func WorkEnded(ctx context.Context, n Node, work string, err error) error {
+	// If the library has made the call, the public call around it reports the end.
+	if ctx.Err() == nil || !errors.Is(err, context.Cause(ctx)) || base.IsBackground(ctx) {
+		return err
+	}
+	rt := Of(n).Runtime
+	running := func() bool { return !rt.Stopping() && !Stopping(n) }
+	log := func() {
+		if running() {
+			rt.Log.Warn("work has stopped, because its context has ended: give it a context without a deadline", "work", work, "err", err)
+		}
+	}
+	switch _, hasDeadline := ctx.Deadline(); {
+	case errors.Is(ctx.Err(), context.DeadlineExceeded) && running():
+		log()
+		w := base.Work{Kind: workEnded, Name: work}
+		if rt.Failures.SetWarning(w, work+" has stopped at the deadline of its context: give it a context without a deadline") {
+			time.AfterFunc(EndedWarningTime, func() { rt.Failures.SetWarning(w, "") })
+		}
+	case hasDeadline:
+		time.AfterFunc(CanceledTimeoutGrace, log)
+	}
+	if errors.Is(err, ctx.Err()) { // Programs compare the result with context.Canceled.
+		return err
+	}
+	return base.Mark(err, ctx.Err())
+}
