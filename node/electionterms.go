@@ -25,7 +25,7 @@ func (s *Shard) reportedLead(ctx context.Context, name string, fn func(context.C
 			tracker = s.trackTerms(name, base.Work{Kind: base.WorkLead, Name: name, Key: fmt.Sprint(s.ID())})
 		}
 		began := time.Now()
-		err := fn(held, l)
+		err := fn(base.InCallback(held, func() string { return fmt.Sprintf("the function of Lead %.128q", name) }), l)
 		ended := l.hold().CheckStrict()
 		// A function that resigns and then returns an error of its own has failed.
 		steppedDown := errors.Is(ended, ErrNotHeld) && (errors.Is(err, context.Canceled) || errors.Is(err, ErrNotHeld))

@@ -147,7 +147,7 @@ func (s *Shard) RunOnce(ctx context.Context, job string, o *JobOptions, fn func(
 		return nil, fmt.Errorf("run once %q: %w", job, ErrClosed)
 	}
 	defer s.n.callbacks.Leave(g)
-	result, err := r.run(ctx, fn)
+	result, err := r.run(base.InCallback(ctx, func() string { return fmt.Sprintf("the function of RunOnce %.128q", job) }), fn)
 	if err != nil {
 		return nil, maskAlreadyDone(err)
 	}

@@ -158,13 +158,16 @@ func (l *Lock) Revoked() <-chan struct{} {
 // holder's grant. The lock is no longer trusted from the moment the release is sent, whatever the
 // outcome, because the cluster may grant it to another caller before the reply arrives.
 //
-// Unlock returns [ErrNotHeld] if the lock was already released or is a zero value. It returns
+// Unlock returns [ErrNotHeld] if the lock was already released, or is nil or a zero value. It returns
 // [ErrLost], without contacting the owner, if the lock was already lost.
 //
 // After any other error, such as [ErrUnknown] or the cause of ctx, other callers may still find the
 // lock held, and the node keeps releasing it in the background. It is therefore safe to defer
 // Unlock with a request's context. Calling Unlock again waits for the background release.
 func (l *Lock) Unlock(ctx context.Context) error {
+	if l == nil {
+		return fmt.Errorf("unlock: %w", ErrNotHeld)
+	}
 	if err := l.inner().Unlock(ctx); err != nil {
 		return fmt.Errorf("unlock %q: %w", l.inner().Name(), err)
 	}

@@ -75,6 +75,9 @@ func (s *Shard) SetPermits(ctx context.Context, name string, permits int) error 
 
 // Release releases the permit. It behaves like [Lock.Unlock].
 func (p *Permit) Release(ctx context.Context) error {
+	if p == nil {
+		return fmt.Errorf("release permit: %w", ErrNotHeld)
+	}
 	if err := p.inner().Unlock(ctx); err != nil {
 		return fmt.Errorf("release permit of %q: %w", p.inner().Name(), err)
 	}

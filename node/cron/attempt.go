@@ -120,7 +120,8 @@ func (r *runner) call(ctx context.Context, job Job) (err error) {
 			r.opts.Logger.Warn("cron run has not returned after its timeout", "due", job.Due, "timeout", r.opts.Timeout)
 		})()
 	}
-	return r.fn(base.InForeground(ctx), job)
+	describe := func() string { return fmt.Sprintf("the function of cron schedule %q", r.work.Name) }
+	return r.fn(base.InCallback(base.InForeground(ctx), describe), job)
 }
 
 // finish records the result of the function, and returns the error for Options.AfterAttempt.

@@ -7,8 +7,9 @@ import (
 
 type callbackKey struct{}
 
-// InCallback marks the context of a callback of Own, a pool or a task. The cluster gives such work to no
-// other node while it waits, so a long wait deserves a report. Only that report calls describe, for its subject.
+// InCallback marks the context of a callback of Own, Lead, RunOnce, a schedule, a pool or a task. The
+// cluster gives such work to no other node while it waits, so a long wait deserves a report. Only that
+// report calls describe, for its subject.
 func InCallback(ctx context.Context, describe func() string) context.Context {
 	return context.WithValue(ctx, callbackKey{}, describe)
 }

@@ -70,7 +70,7 @@ func (m *Manager) Acquire(ctx context.Context, v View, r *Request) (*Grant, *fsm
 			return failed(m.rt.SessionEndedErr())
 		case !a.awaitUndone(ctx):
 			if a.blocker != nil { // The call waited for another run of a job, and has no run of its own.
-				return failed(a.waitError(context.Cause(ctx)))
+				return failed(a.waitError(syncx.Cause(ctx)))
 			}
 			return nil, nil, m.router.GaveUp(ctx, r.What, a.undone != nil)
 		}
@@ -282,7 +282,7 @@ func (a *acquisition) awaitGrant(ctx context.Context) (result *fsmpb.Result, _ e
 	defer func() { leave(result != nil && result.GetStatus() == fsmpb.Result_OK) }()
 	a.session.manager.listener.queued.Add(1)
 	defer a.session.manager.listener.queued.Add(-1)
-	wait := lockWait{began: time.Now()}
+	wait := lockWait{holder: a.blocker.GetToken(), began: time.Now()}
 	defer wait.end(a)
 	for confirmed := false; ; {
 		reply, _, err := a.session.router.Ask(ctx, "wait for "+a.req.What, &wire.OwnerRequest{Ask: &wire.OwnerRequest_Await{Await: &wire.Await{Session: uint64(a.session.ID()), Seq: a.seq, Took: confirmed}}})
@@ -294,7 +294,7 @@ func (a *acquisition) awaitGrant(ctx context.Context) (result *fsmpb.Result, _ e
 			return nil, a.req.refusal(a.waitError(context.Cause(ctx)))
 		case err != nil:
 			// The call was waiting behind another holder. That is not a failure to reach an owner.
-			return nil, a.waitError(context.Cause(ctx))
+			return nil, a.waitError(syncx.Cause(ctx))
 		case res.GetStatus() == fsmpb.Result_NO_SESSION:
 			return nil, base.ErrNoSession
 		case res.GetStatus() == fsmpb.Result_OK && a.req.Op.GetGrace() > 0 && !confirmed:

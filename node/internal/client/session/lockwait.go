@@ -9,18 +9,23 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 )
 
-// longWait is how long a callback may wait for a lock before Health warns.
+// longWait is how long a callback may wait for one holder of a lock before Health warns.
 const longWait = 5 * time.Minute
 
 // A lockWait reports a callback that is stuck in the queue of a lock. Waiting is the purpose of an election,
 // a job or a semaphore, and of a standby process outside a callback, so those waits are not reported.
 type lockWait struct {
-	began  time.Time
+	holder uint64    // the token of the holder, or zero if the lock has none
+	began  time.Time // of the wait for that holder
 	report base.Work // the key of the warning, or zero
 }
 
-// reportIfLong is called after each long poll, so the warning follows a change of the holder.
+// reportIfLong is called after each long poll.
 func (w *lockWait) reportIfLong(ctx context.Context, a *acquisition) {
+	if holder := a.blocker.GetToken(); holder != w.holder { // The queue moves, so no holder is stuck yet.
+		w.end(a)
+		*w = lockWait{holder: holder, began: time.Now()}
+	}
 	isLock := a.req.Op.GetKind() == fsmpb.Lock_LOCK && a.req.Op.GetMode() != fsmpb.Lock_PERMIT
 	if !isLock || time.Since(w.began) < longWait {
 		return

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/oarlock/oarlock/node"
 )
 
 // A Log collects what nodes log. It is safe for concurrent use.
@@ -43,4 +45,14 @@ func (l *Log) Want(t *testing.T, part string) {
 	if l.Count(part) == 0 {
 		t.Errorf("nothing with %q was logged", part)
 	}
+}
+
+// Warnings returns the warnings of a node's Health, one on each line.
+func Warnings(t *testing.T, n *node.Node) string {
+	t.Helper()
+	h, err := n.Health(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Join(h.Warnings, "\n")
 }
