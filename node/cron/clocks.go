@@ -34,7 +34,10 @@ type clocks struct {
 	session    *node.Session // owns this node's record
 	published  bool          // the record was written at least once
 	aloneSince time.Time     // since when no second clock was found; zero if one was
-	warned     time.Time     // the due time of the last warning
+
+	awaited      time.Time // the latest due time that lacked a confirmation
+	awaitedSince time.Time
+	warned       time.Time // the due time of the last warning
 }
 
 // publish stores a reading of this node's clock.
@@ -153,9 +156,14 @@ func (c *clocks) ownerTime(ctx context.Context, s *node.Shard) (time.Time, error
 	return stamp, err
 }
 
-// warnIfAhead logs once if the other clocks have not reached due long after this clock did.
+// warnIfAhead logs once if this node has waited long for the other clocks to reach due. The age of due
+// proves nothing, because callers publish no readings while they wait for a long run.
 func (c *clocks) warnIfAhead(due time.Time) {
-	if late := c.now().Sub(due); late > tolerance && !c.warned.Equal(due) {
+	if !c.awaited.Equal(due) {
+		c.awaited = due
+		c.awaitedSince = time.Now()
+	}
+	if time.Since(c.awaitedSince) > tolerance && !c.warned.Equal(due) {
 		c.warned = due
 		c.log.Warn("cron run is due on this node's clock, but other nodes have not confirmed it", "due", due)
 	}

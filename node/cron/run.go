@@ -31,18 +31,19 @@ const (
 // context of fn ends with ctx, at Options.Timeout, when the node loses its session and when a
 // shutdown begins. Run waits for fn, and after ctx ends it tries for up to 30 s to record the result.
 //
-// Run logs each failure. node.Node.Health warns of a schedule that keeps failing, and of a function that
-// ignores Options.Timeout.
+// Run logs each failure. node.Node.Health warns of a schedule that keeps failing or falls further and
+// further behind, of a function that ignores Options.Timeout, and if a deadline of ctx ends Run.
 //
 // Give each function a name of its own. Calls with one name share the due times, and Run logs a
-// warning if two of them are on the same node.
+// warning if two of them are on the same node. Give every node the same location, too: nodes whose
+// time.Local differs run a schedule twice.
 //
 // Run returns early with node.ErrInvalid for a bad argument, node.ErrBadValue if the stored
 // schedule is damaged or has a newer format, and node.ErrNotFound if it was deleted meanwhile.
 func Run(ctx context.Context, n *node.Node, name string, s Schedule, o *Options, fn func(context.Context, Job) error) error {
 	r, err := newRunner(n, name, s, o, fn)
 	if err == nil {
-		err = r.run(base.InBackground(ctx))
+		err = bridge.WorkEnded(ctx, n, fmt.Sprintf("cron schedule %q", name), r.run(base.InBackground(ctx)))
 	}
 	return fmt.Errorf("cron %q: %w", name, err)
 }
@@ -143,11 +144,12 @@ func (r *runner) claimName() (release func()) {
 	return release
 }
 
-// watch signals when a record of the schedule changes, or the node closes. It also keeps the report of
-// failures current, because step may wait for another node's attempt.
+// watch signals when a record of the schedule changes, or the node closes. It also keeps the reports of
+// failures and of a backlog current, because step may wait for another node's attempt.
 func (r *runner) watch(ctx context.Context, changed chan<- struct{}) {
 	report := &failureReport{attempts: r.failures().Attempts(r.work)}
 	defer report.end()
+	defer r.failures().SetWarning(r.work, "")
 	for ctx.Err() == nil {
 		for e, err := range r.keeper.Watch(ctx, r.store.prefix) {
 			if err != nil && ctx.Err() == nil {
@@ -155,6 +157,7 @@ func (r *runner) watch(ctx context.Context, changed chan<- struct{}) {
 			}
 			if e.Record.Key == r.keeper.Key {
 				report.observe(e)
+				r.reportBacklog(e)
 			}
 			syncx.Wake(changed)
 		}
