@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -18,6 +19,9 @@ type lifetime struct {
 	closed chan struct{} // closed when stopping is complete
 
 	closeErr error // written before closed is closed
+
+	shutdownBegun atomic.Bool
+	shutdownErr   atomic.Value // the error of the first Shutdown's steps, stored before that call closes the node
 
 	mu    sync.Mutex // guards state, and makes it change together with the runtime's error
 	state State      // only increases

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/client/session"
 	"github.com/oarlock/oarlock/node/internal/cluster/departure"
@@ -28,6 +29,9 @@ type stopWaits struct {
 // sessions, announces that it is leaving, and closes the node. This takes about a second if the
 // callbacks return promptly. If ctx ends first, the remaining steps are cut short and the error
 // includes the cause of ctx. The node is closed in every case.
+//
+// A second call waits for the first, and returns its result. If the context of the second call ends
+// before that, the node is closed at once, so do not pass a context that a signal has canceled.
 //
 // The functions registered with [Node.OnShutdown] run first. Pools hand their partitions over there.
 //
@@ -71,6 +75,31 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	if n.rt.Ctx.Err() != nil {
 		return n.Close()
 	}
+	if n.life.shutdownBegun.Swap(true) {
+		return errors.Join(n.awaitShutdown(ctx), n.Close())
+	}
+	err := n.prepareToClose(ctx)
+	if err != nil {
+		n.life.shutdownErr.Store(err)
+	}
+	return errors.Join(err, n.Close())
+}
+
+// awaitShutdown waits until the node begins to close, and returns the error of the first call of Shutdown.
+// A second run of the steps would skip those that are in progress, and close the node before the peers
+// know that it leaves.
+func (n *Node) awaitShutdown(ctx context.Context) error {
+	select {
+	case <-n.rt.Ctx.Done():
+		err, _ := n.life.shutdownErr.Load().(error)
+		return err
+	case <-ctx.Done():
+		return syncx.Cause(ctx)
+	}
+}
+
+// prepareToClose runs all steps of Shutdown but the last.
+func (n *Node) prepareToClose(ctx context.Context) error {
 	bound, end := n.rt.Bind(ctx) // Close cuts the steps short.
 	defer end()
 	waits := stopWaits{replacement: bridge.StopTimeout(ctx) > maxShortStop}
@@ -81,14 +110,14 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	}
 	err := n.hooks.shutdown.run(bound)
 	if !n.rt.Calls.Enter() {
-		return errors.Join(err, n.Close())
+		return err
 	}
 	err = errors.Join(err, n.retire(bound, waits))
 	n.rt.Calls.Leave()
-	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
-		err = errors.Join(err, cause)
+	if reported := errors.Is(err, context.Cause(ctx)) && errors.Is(err, ctx.Err()); !reported {
+		err = errors.Join(err, syncx.Cause(ctx))
 	}
-	return errors.Join(err, n.Close())
+	return err
 }
 
 // retire gives up everything that this node has in the cluster, and leaves gossip. Callbacks get
