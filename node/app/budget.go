@@ -83,7 +83,8 @@ func (o *ServiceOptions) budget(c node.Config) (budget, error) {
 	return b, nil
 }
 
-// needed returns the total with which requests get the drain time, and tasks then half as much again.
+// needed returns the total with which requests get the drain time, and tasks then half as much again. The
+// delay counts in full although the hand-over overlaps it, because a request may arrive at its end.
 func (b budget) needed() time.Duration {
 	needed := b.delay + base.TaskStopTime(b.drain) + 2*stepTime + closeTime
 	if b.moves {

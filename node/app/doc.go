@@ -28,9 +28,9 @@
 // second SIGTERM or Ctrl-C ends the process at once. [Service.Run] takes the same steps when its
 // context ends.
 //
-//  1. /readyz fails, and responses ask clients to close their connections. Everything keeps working
-//     for --shutdown-delay.
-//  2. The node hands its work over, and still serves calls.
+//  1. /readyz fails, and responses ask clients to close their connections. The server accepts
+//     requests for --shutdown-delay.
+//  2. Meanwhile, the node hands its work over. It still serves calls, and forwards requests.
 //  3. WebSockets and the event streams of GET requests end, and other requests finish.
 //  4. The context of the [SetupFunc] and of [App.Go] ends, and the functions of Go return.
 //  5. The node shuts down.

@@ -21,7 +21,6 @@ import (
 const (
 	defaultHTTP  = "127.0.0.1:8080"
 	defaultDelay = 5 * time.Second
-	devListen    = "127.0.0.1:8401"
 
 	devDelayUsage = "; 0s with --dev"
 )
@@ -81,7 +80,7 @@ func (f *flags) applyDev(s *service.Service) (cleanUp func(), err error) {
 	s.TrustLoopback = true
 	if c.Bind == "" {
 		c.Bind = "127.0.0.1:0"
-		s.DefaultListen = devListen
+		s.DefaultListen = service.DevListen
 	}
 	if !f.Given("shutdown-delay") {
 		f.delay = 0

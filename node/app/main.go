@@ -134,7 +134,6 @@ func (o *Options) runService(ctx context.Context, args []string, setup SetupFunc
 		return err
 	}
 	defer listener.Close()
-	s.ShutdownDelay = budget.delay
 	w := &work{setup: setup, log: o.Logger, listener: listener, budget: budget, paused: f.paused}
 	s.Work = w.run
 	err = s.Run(ctx)

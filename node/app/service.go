@@ -67,7 +67,7 @@ func Open(ctx context.Context, config node.Config, server *http.Server, opts *Se
 		config.Logger = node.SlogLogger(slog.Default())
 	}
 	i, err := service.Open(ctx, config, service.Options{
-		Admin: opts.Admin, Metrics: prometheus.DefaultGatherer, ShutdownTimeout: b.total, ShutdownDelay: b.delay,
+		Admin: opts.Admin, Metrics: prometheus.DefaultGatherer, ShutdownTimeout: b.total,
 	})
 	if err != nil {
 		return nil, opts.flags.explain(err)

@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
@@ -13,8 +14,12 @@ import (
 func (s *Service) stopWork(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, timeLeft(ctx)-s.budget.reserve())
 	defer cancel()
-	s.awaitLoadBalancer(ctx)
+	// The hand-over does not wait for the delay, because some platforms kill the process as soon as the default
+	// delay ends. The node forwards the requests that still arrive.
+	var delay sync.WaitGroup
+	delay.Go(func() { s.awaitLoadBalancer(ctx) }) // Stops after the delay.
 	err := s.handOver(ctx)
+	delay.Wait()
 	s.finishRequests(ctx)
 	return errors.Join(err, s.endGoroutines(ctx))
 }

@@ -43,7 +43,7 @@ func (w *work) setUp(i *service.Instance) error {
 	s := w.service
 	defer context.AfterFunc(i.Running(), s.cancel)() // Interrupts only the set-up.
 	mux := http.NewServeMux()
-	a := &App{Node: i.Node, Mux: mux, Server: service.NewServer(i.Node, mux), Log: w.log, work: w}
+	a := &App{Node: i.Node, Mux: mux, Server: service.NewServer(i.Node.Logger(), mux), Log: w.log, work: w}
 	if err := w.setup(s.ctx, a); err != nil {
 		return err
 	}

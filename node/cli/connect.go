@@ -35,13 +35,9 @@ func (r *run) connect() error {
 	r.atEnd(client.CloseIdleConnections)
 	scheme := "http"
 	for _, address := range addresses {
-		if !strings.Contains(address, "://") {
-			address = scheme + "://" + address
-		}
-		u, err := url.Parse(address)
-		isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
-		if !isHTTP || u.Host == "" {
-			return fmt.Errorf("the address %q is not valid: give a URL such as https://host:port/admin", printable.URL(address))
+		u, err := parseAddress(address, scheme)
+		if err != nil {
+			return err
 		}
 		scheme = u.Scheme // "https://a:1,b:1" must not send the token to b in plaintext.
 		if r.tokenFile == "" {
@@ -53,6 +49,19 @@ func (r *run) connect() error {
 		r.clients = append(r.clients, &admin.Client{URL: strings.TrimSuffix(u.String(), "/"), Token: token, HTTP: client})
 	}
 	return nil
+}
+
+// parseAddress parses the address of an admin API. An address without a scheme gets the given scheme.
+func parseAddress(address, scheme string) (*url.URL, error) {
+	if !strings.Contains(address, "://") {
+		address = scheme + "://" + address
+	}
+	u, err := url.Parse(address)
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+	if !isHTTP || u.Host == "" {
+		return nil, fmt.Errorf("the address %q is not valid: give a URL such as https://host:port/admin", printable.URL(address))
+	}
+	return u, nil
 }
 
 // clientToken returns the token to send. OARLOCK_TOKEN_FILE may be inherited from a node's service, and

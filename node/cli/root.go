@@ -82,7 +82,7 @@ To try the commands, start a local cluster with the dev command.`
 			root.AddCommand(c)
 		}
 	}
-	section("Cluster", a.statusCommand(), a.waitCommand(), a.membersCommand(), a.shardsCommand(), a.planCommand(),
+	section("Cluster", a.statusCommand(), a.waitCommand(), a.probeCommand(), a.membersCommand(), a.shardsCommand(), a.planCommand(),
 		a.eventsCommand(), a.drainCommand(), a.undrainCommand(), a.removeCommand(), a.setReplicasCommand(), a.upgradeCommand(), a.verifyCommand())
 	section("Work", a.locksCommand(), a.leaderCommand(), affectedByHold(a.jobsCommand()), a.tasksCommand(), a.poolsCommand(), affectedByHold(a.entitiesCommand()),
 		affectedByHold(a.cronCommand()), a.servicesCommand(), a.whyCommand())

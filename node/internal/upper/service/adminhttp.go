@@ -18,26 +18,32 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 	"github.com/oarlock/oarlock/transport/secure"
 )
 
-// httpPortOffset is the distance from the cluster port to the default HTTP port.
-const httpPortOffset = 1000
+const (
+	// httpPortOffset is the distance from the cluster port to the default HTTP port.
+	httpPortOffset = 1000
+	// DevListen is the default of --listen with --dev.
+	DevListen = "127.0.0.1:8401"
+)
 
 // An adminServer serves the probes, the metrics, the admin API and the dashboard.
 type adminServer struct {
 	listener net.Listener
 	url      string
 	admin    admin.Options
+	routes   opening
+	ended    chan error // gets the result of the server
+	serving  sync.WaitGroup
 }
 
 func (s *Service) listenAdmin() (_ *adminServer, err error) {
 	o, log := s.Flags, s.Config.Logger
-	w := &adminServer{admin: admin.Options{Audit: s.Audit}}
+	w := &adminServer{admin: admin.Options{Audit: s.Audit}, ended: make(chan error, 1)}
 	w.admin.Authorize, err = o.Authorizer(s.Input)
 	if err != nil {
 		return nil, o.Fatal(err)
@@ -106,6 +112,24 @@ func DefaultListen(bind string) string {
 	return net.JoinHostPort(host, strconv.Itoa(number))
 }
 
+// LocalURL returns the admin API of a service that has the same environment variables as this process,
+// such as in the same container. Without any, it returns that of --dev.
+func LocalURL() string {
+	address := DevListen
+	if bind := settings.Variable("bind"); bind != "" {
+		address = DefaultListen(bind)
+	}
+	address = cmp.Or(settings.Variable("listen"), address)
+	host, port, err := net.SplitHostPort(address)
+	if err == nil && (host == "" || net.ParseIP(host).IsUnspecified()) {
+		address = net.JoinHostPort("127.0.0.1", port)
+	}
+	if settings.Variable("listen-cert-file") != "" {
+		return "https://" + address
+	}
+	return "http://" + address
+}
+
 // Authorizer returns nil if there is no admin token.
 func (o *Flags) Authorizer(in *settings.Input) (admin.Authorizer, error) {
 	switch token, err := in.ReadToken(o.tokenFile); {
@@ -136,11 +160,11 @@ func (o *Flags) httpsConfig() (*tls.Config, error) {
 	return &tls.Config{GetCertificate: read}, nil
 }
 
-// NewServer returns an HTTP server that logs as the node does, and drops connections that stay silent.
-func NewServer(n *node.Node, h http.Handler) *http.Server {
+// NewServer returns an HTTP server that writes to a node's log, and drops connections that stay silent.
+func NewServer(log hclog.Logger, h http.Handler) *http.Server {
 	return &http.Server{
 		Handler: h, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
-		ErrorLog: stdlog.New(serverLog{n.Logger()}, "", 0),
+		ErrorLog: stdlog.New(serverLog{log}, "", 0),
 	}
 }
 
@@ -158,21 +182,26 @@ func (l serverLog) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// serve serves the node until stop is called. A failure of the listener stops the service.
-func (w *adminServer) serve(i *Instance) (stop func()) {
+// serve serves the routes until stop is called.
+func (w *adminServer) serve(log hclog.Logger) (stop func()) {
 	mux := http.NewServeMux() // It redirects paths that are not clean.
-	mux.Handle("/", i)
-	server := NewServer(i.Node, mux)
+	mux.Handle("/", &w.routes)
+	server := NewServer(log, mux)
 	server.BaseContext = func(net.Listener) context.Context {
 		return context.WithValue(context.Background(), bridge.ConfiguredByFlags{}, true)
 	}
-	var serving sync.WaitGroup
-	serving.Go(func() { i.Serve(server, w.listener) }) // Stops when the server is closed.
+	w.serving.Go(func() { w.ended <- server.Serve(w.listener) }) // Stops when the server is closed.
 	return func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		_ = server.Shutdown(ctx) // The node is closed, so requests only have their answers to send.
 		server.Close()
-		serving.Wait()
+		w.serving.Wait()
 	}
+}
+
+// attach lets an open node answer the requests. A failure of the listener, even an earlier one, stops the service.
+func (w *adminServer) attach(i *Instance) {
+	w.routes.finish(i)
+	w.serving.Go(func() { i.failServing(w.listener, <-w.ended) }) // Stops when the server is closed.
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
@@ -35,21 +36,25 @@ type machine struct {
 	addresses func() ([]net.Addr, error)
 	lookup    func(ctx context.Context, host string) ([]string, error)
 	sourceFor func(addr string) net.IP // the local address that leads to addr, or nil
+	onWait    func(error)              // is told of each failure of the seeds that delays the choice; may be nil
 }
 
 // chooseAdvertise returns the address to advertise if the node binds all of the machine's, or "" to
 // leave the choice to node.Open. Most servers have several addresses, if only one for each IP version.
 // chooseAdvertise then waits until a seed shows which address is right, or ctx ends.
-func chooseAdvertise(ctx context.Context, c node.Config) string {
+func chooseAdvertise(ctx context.Context, c node.Config, onWait func(error)) (string, error) {
 	host, _, err := net.SplitHostPort(c.Bind)
 	if err != nil || host != "" && !net.ParseIP(host).IsUnspecified() {
-		return ""
+		return "", nil
 	}
-	m := machine{addresses: net.InterfaceAddrs, lookup: net.DefaultResolver.LookupHost, sourceFor: sourceFor}
+	m := machine{addresses: net.InterfaceAddrs, lookup: net.DefaultResolver.LookupHost, sourceFor: sourceFor, onWait: onWait}
 	if ip := m.awaitAddress(ctx, c); ip != nil {
-		return net.JoinHostPort(ip.String(), "0")
+		return net.JoinHostPort(ip.String(), "0"), nil
 	}
-	return ""
+	if err := ctx.Err(); err != nil { // node.Open would blame the settings.
+		return "", base.Mark(fmt.Errorf("wait for a seed to choose this node's address: %w", err), node.ErrNoAddress)
+	}
+	return "", nil
 }
 
 // awaitAddress waits while seeds fail, because a node keeps its address until it stops.
@@ -68,6 +73,9 @@ func (m machine) awaitAddress(ctx context.Context, c node.Config) net.IP {
 		if mayRunAlone && time.Since(began) >= loneSeedWait {
 			own, _ := m.addresses() // node.Open reports this error.
 			return pickWithoutSeed(previous, own)
+		}
+		if m.onWait != nil {
+			m.onWait(err)
 		}
 		if time.Since(warned) >= seedWarningInterval {
 			warned = time.Now()

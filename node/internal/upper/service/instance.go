@@ -27,8 +27,10 @@ type Options struct {
 	Admin admin.Options
 	// Metrics is served beside the node's metrics. Nil stands for those of the process.
 	Metrics prometheus.Gatherer
-	// ShutdownTimeout limits Shutdown. ShutdownDelay is the part of it that passes before the hand-over.
-	ShutdownTimeout, ShutdownDelay time.Duration
+	// ShutdownTimeout limits Shutdown.
+	ShutdownTimeout time.Duration
+
+	onSeedWait func(error) // see machine.onWait
 }
 
 // An Instance is an open node, with its routes for operators and the reasons to stop it.
@@ -55,13 +57,22 @@ type Instance struct {
 func Open(ctx context.Context, config node.Config, o Options) (*Instance, error) {
 	config.Name = cmp.Or(config.Name, settings.HostName())
 	if config.Advertise == "" {
-		config.Advertise = chooseAdvertise(ctx, config)
+		advertise, err := chooseAdvertise(ctx, config, o.onSeedWait)
+		if err != nil {
+			return nil, err
+		}
+		config.Advertise = advertise
 	}
 	n, err := node.Open(ctx, config)
 	if err != nil {
 		return nil, err
 	}
-	bridge.ExpectShutdownTime(n, o.ShutdownTimeout-o.ShutdownDelay)
+	return NewInstance(ctx, n, o), nil
+}
+
+// NewInstance adds the routes to an open node.
+func NewInstance(ctx context.Context, n *node.Node, o Options) *Instance {
+	bridge.ExpectShutdownTime(n, o.ShutdownTimeout)
 	collector := metrics.New(n, nil)
 	i := &Instance{
 		Node:            n,
@@ -77,7 +88,7 @@ func Open(ctx context.Context, config node.Config, o Options) (*Instance, error)
 		i.stop()
 		collector.Close()
 	}()
-	return i, nil
+	return i
 }
 
 // StopWith makes the end of ctx a reason to stop.
@@ -146,8 +157,9 @@ func (i *Instance) Stopping() bool {
 }
 
 // Serve serves HTTP until the server is closed. If the listener fails before a shutdown, the service stops.
-func (i *Instance) Serve(server *http.Server, l net.Listener) {
-	err := server.Serve(l)
+func (i *Instance) Serve(server *http.Server, l net.Listener) { i.failServing(l, server.Serve(l)) }
+
+func (i *Instance) failServing(l net.Listener, err error) {
 	if !i.Stopping() {
 		i.Fail(fmt.Errorf("serve HTTP at %v: %w", l.Addr(), err))
 	}

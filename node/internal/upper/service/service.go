@@ -5,8 +5,8 @@ package service
 
 import (
 	"context"
+	"errors"
 	"log/slog"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -29,8 +29,6 @@ type Service struct {
 	Metrics prometheus.Gatherer
 	// Work runs the instance until ctx ends, and must call its Shutdown. Nil means no work.
 	Work func(ctx context.Context, i *Instance) error
-	// ShutdownDelay is the part of the shutdown that passes before Work lets the node hand over.
-	ShutdownDelay time.Duration
 }
 
 // Run runs the service until ctx ends or something fails, and then shuts it down.
@@ -44,10 +42,15 @@ func (s *Service) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer web.listener.Close()
+	stopAdmin := web.serve(s.Config.Logger)
+	defer stopAdmin()
 	i, err := Open(ctx, s.Config, Options{
-		Admin: web.admin, Metrics: s.Metrics, ShutdownTimeout: o.ShutdownTimeout, ShutdownDelay: s.ShutdownDelay,
+		Admin: web.admin, Metrics: s.Metrics, ShutdownTimeout: o.ShutdownTimeout, onSeedWait: web.routes.noteSeedWait,
 	})
+	interrupted := errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))
+	if err != nil && interrupted { // A stop is no failure, not even during the opening.
+		return nil
+	}
 	if isPermanent(err) {
 		return o.Fatal(base.Mark(o.Explain(err), err))
 	}
@@ -55,8 +58,7 @@ func (s *Service) Run(ctx context.Context) error {
 		return o.Explain(err)
 	}
 	i.StopWith(ctx)
-	stopAdmin := web.serve(i)
-	defer stopAdmin()
+	web.attach(i)
 	s.Config.Logger.Info("serving", "node", i.Node.Name(), "addr", i.Node.Addr(), "url", web.url)
 
 	work := s.Work

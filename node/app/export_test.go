@@ -1,0 +1,17 @@
+package app
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/upper/service"
+)
+
+// Adopt is Open with the default options, for a node of package nodetest.
+func Adopt(ctx context.Context, n *node.Node, ephemeral bool, server *http.Server) *Service {
+	b, _ := (&ServiceOptions{}).budget(node.Config{Ephemeral: ephemeral}) // The defaults are valid.
+	s := newService(ctx, service.NewInstance(ctx, n, service.Options{ShutdownTimeout: b.total}), b, nil)
+	s.server = server
+	return s
+}
