@@ -204,6 +204,7 @@ deployment_tests := ^TestControllers/^(deployment|delete-all|crashing|scaling|to
 
 kubernetes:
 	$(conda) $(deep) examples/kubernetes/check -run '$(deployment_tests)'
+	if bin=$$(.ci/conda compose); then PATH=$$bin:$$PATH; fi; $(deep) examples/kubernetes/check -run ^TestCompose_
 
 kubernetes-rest:
 	$(conda) $(deep) examples/kubernetes/check -run ^TestControllers -skip '$(deployment_tests)'

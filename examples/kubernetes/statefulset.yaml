@@ -93,9 +93,12 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: secrets, mountPath: /etc/oarlock, readOnly: true}
+            - {name: tmp, mountPath: /tmp} # holds the backup of "oarlock recover --backup -"
       volumes:
         - name: secrets
           secret: {secretName: app-oarlock, defaultMode: 0440}
+        - name: tmp
+          emptyDir: {}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -244,3 +244,20 @@ func TestManifests_Deployment(t *testing.T) {
 		t.Errorf("got the pods\n%v\nwant\n%v", &got, &want)
 	}
 }
+
+// The root directory is read-only, and a command copies a piped backup to /tmp.
+func TestManifests_TemporaryDirectory(t *testing.T) {
+	for name, pod := range map[string]corev1.PodSpec{
+		"StatefulSet": find[*appsv1.StatefulSet](t, "app").Spec.Template.Spec,
+		"Deployment":  find[*appsv1.Deployment](t, "app").Spec.Template.Spec,
+		"restore":     find[*corev1.Pod](t, "app-restore").Spec,
+	} {
+		isWritableTmp := func(m corev1.VolumeMount) bool {
+			isEmptyDir := func(v corev1.Volume) bool { return v.Name == m.Name && v.EmptyDir != nil }
+			return m.MountPath == "/tmp" && !m.ReadOnly && slices.ContainsFunc(pod.Volumes, isEmptyDir)
+		}
+		if !slices.ContainsFunc(pod.Containers[0].VolumeMounts, isWritableTmp) {
+			t.Errorf("%s: got no writable volume at /tmp", name)
+		}
+	}
+}

@@ -96,12 +96,18 @@ func (p pod) await(ctx context.Context, t *testing.T, path string) string {
 	}
 }
 
-// The example runs with the manifests' arguments, environment, Secret and probes.
-func TestPods(t *testing.T) {
+func buildExample(t *testing.T) string {
+	t.Helper()
 	program := filepath.Join(t.TempDir(), "app")
 	if out, err := exec.Command("go", "-C", "..", "build", "-o", program, ".").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
+	return program
+}
+
+// The example runs with the manifests' arguments, environment, Secret and probes.
+func TestPods(t *testing.T) {
+	program := buildExample(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	set := find[*appsv1.StatefulSet](t, "app")

@@ -37,7 +37,7 @@ func runInSandbox(t *testing.T) {
 	must(t, os.Symlink(logs, filepath.Join(dir, "logs")))
 	t.Logf("The logs are in %s.", logs)
 
-	skip := "^TestPods$"
+	skip := "^TestPods$|^TestCompose_"
 	if more := flag.Lookup("test.skip").Value.String(); more != "" {
 		skip += "|" + more
 	}
