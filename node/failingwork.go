@@ -78,6 +78,8 @@ func describeFailing(s base.FailureSummary) string {
 		return fmt.Sprintf("Sync of task set %q %s, so the set may be outdated", s.Name, fault)
 	case base.WorkCheck:
 		return fmt.Sprintf("the health check of service %q %s", s.Name, fault)
+	case base.WorkListing:
+		return fmt.Sprintf("loop %q keeps failing to list its keys", s.Name)
 	case base.WorkDiscover:
 		return "Config.Discover " + fault
 	}
@@ -93,6 +95,8 @@ func describeFailingKeys(s base.FailureSummary) string {
 		text = fmt.Sprintf("the leader of election %.128q keeps failing in shard %s", s.Name, s.FirstKey)
 	case base.WorkPool:
 		text = fmt.Sprintf("the callback of pool %q keeps failing for partition %s", s.Name, s.FirstKey)
+	case base.WorkLoop:
+		text = fmt.Sprintf("loop %q keeps failing for key %.128q", s.Name, s.FirstKey)
 	case base.WorkTask:
 		text = fmt.Sprintf("task set %q keeps failing for key %.128q", s.Name, s.FirstKey)
 	}

@@ -99,6 +99,9 @@ func (n *Node) openNetwork(ctx context.Context) error {
 	if _, err := n.Answer(warningsTopic, n.answerWarnings); err != nil {
 		return err
 	}
+	if _, err := n.Answer(base.ClockTopic, base.AnswerClock); err != nil {
+		return err
+	}
 	return n.openGossip(probeTimeout)
 }
 

@@ -40,6 +40,7 @@ const (
 	WorkOwn  WorkKind = "own"
 	WorkPool WorkKind = "pool"
 	WorkTask WorkKind = "task"
+	WorkLoop WorkKind = "sweep" // the keys of a loop
 
 	// These kinds are only reported. Their failures move no work and hold no probe.
 	WorkLead     WorkKind = "lead"
@@ -49,8 +50,9 @@ const (
 	WorkMessage  WorkKind = "message"
 	WorkCheck    WorkKind = "check"
 	WorkDiscover WorkKind = "discover"
-	WorkLive     WorkKind = "live" // only for SetWarning
-	WorkLock     WorkKind = "lock" // only for SetWarning
+	WorkListing  WorkKind = "listing" // of a loop's keys, whose failures count for the loop's set
+	WorkLive     WorkKind = "live"    // only for SetWarning
+	WorkLock     WorkKind = "lock"    // only for SetWarning
 )
 
 // Work names a callback that the node runs again after an error.

@@ -10,6 +10,9 @@ import (
 // Prefix begins the names of the library's own records, locks and jobs.
 const Prefix = "oarlock/"
 
+// Loops begins the names of the records in which loops keep their positions.
+const Loops = Prefix + "sweep/"
+
 // A rule describes the names with one prefix. Its functions get the rest of a name, and may be nil.
 type rule struct {
 	prefix   string
@@ -36,6 +39,7 @@ func ruleOf(name string) (_ rule, rest string) {
 		{prefix: Prefix + "ids/", shardKey: func(sequence string) string { return sequence }},
 		{prefix: Prefix + "pool/", local: true},
 		{prefix: Prefix + "pools/", local: true},
+		{prefix: Loops, local: true},
 		{prefix: TaskGates, local: true},
 		{prefix: taskPlans, local: true},
 		{prefix: TaskSets, shardKey: func(string) string { return TaskSets }},

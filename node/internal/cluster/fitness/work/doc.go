@@ -1,7 +1,7 @@
 // Package work finds out whether the user's work fails because of this node. It supplies the reason
 // fitness.Work, and the gate at which the rollout of a broken release halts.
 //
-// A Set is a task set, the callbacks of one pool, or those of Own. It records the Runs of its keys. Keys
+// A Set is a task set, a loop, the callbacks of one pool, or those of Own. It records the Runs of its keys. Keys
 // move in units: shards, partitions or single keys. The sets of one Group share their units.
 //
 // Each set has a judge, a pure state machine whose phases describe the rule. The Monitor gives the judge

@@ -66,7 +66,7 @@ func allFailing(reports []report) []Name {
 	}
 	maps.DeleteFunc(sums, func(name Name, sum report) bool {
 		// Released programs rely on a mere warning for callbacks that only one node runs.
-		several := sum.Failing > 1 && (name.Kind == base.WorkTask || nodes[name] > 1)
+		several := sum.Failing > 1 && (name.Kind == base.WorkTask || name.Kind == base.WorkLoop || nodes[name] > 1)
 		return !several || sum.Failing < sum.Started || sum.LongFailing == 0
 	})
 	return slices.SortedFunc(maps.Keys(sums), func(a, b Name) int { return strings.Compare(a.String(), b.String()) })

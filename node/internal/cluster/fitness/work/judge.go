@@ -80,6 +80,12 @@ type evidence struct {
 	peers survey
 	// lasting counts the lasting runs in each local unit, in all sets of the group. A move would stop them.
 	lasting map[uint64]int
+	// needsNewWitness means that only a peer with newly working keys is a witness. See Set.witnessWindow.
+	needsNewWitness bool
+}
+
+func (e evidence) isWitness(r report) bool {
+	return r.isWitness() && (r.NewlyWorking > 0 || !e.needsNewWitness)
 }
 
 // A judge applies the rule to one set. It has no clock, network or goroutine, and never changes the
@@ -193,7 +199,7 @@ func (j *judge) harmsPeers(e evidence) bool {
 func (j *judge) watch(e evidence) {
 	isMoved := among(e.peers.moved())
 	e.keys = e.keys.filter(func(k key) bool { return k.works() || !isMoved(k) })
-	if !e.keys.most(key.fails) || !e.peers.some(report.isWitness) {
+	if !e.keys.most(key.fails) || !e.peers.some(e.isWitness) {
 		j.witnessed = time.Time{}
 		return
 	}

@@ -85,10 +85,17 @@ func (m *Monitor) placementOf(g Group) *Placement {
 	return &Placement{Share: func() int { return UnknownShare }}
 }
 
+type verdictsKey struct{}
+
+// WithVerdicts marks the context of a call of Own or of a pool whose callbacks have a Verdict in another set.
+func WithVerdicts(ctx context.Context) context.Context {
+	return context.WithValue(ctx, verdictsKey{}, true)
+}
+
 // JoinCallbacks is Join for a call of Own or of a pool with the given context. It returns a nil set for the
-// library's own calls, whose callbacks last whether or not the user's work succeeds.
+// library's own calls and after WithVerdicts, because such callbacks last whether or not the user's work succeeds.
 func (m *Monitor) JoinCallbacks(ctx context.Context, name Name, g Group) (_ *Set, leave func()) {
-	if base.IsBackground(ctx) {
+	if base.IsBackground(ctx) || ctx.Value(verdictsKey{}) != nil {
 		return nil, func() {}
 	}
 	return m.Join(name, g, nil)

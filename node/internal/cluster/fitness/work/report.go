@@ -13,7 +13,7 @@ type question struct {
 	Set         Name          `json:"set,omitzero"`
 	Keys        []uint64      `json:"keys,omitempty"`
 	Proof       time.Duration `json:"proof,omitempty"`      // how long a run must last, if above minProof
-	NewWithin   time.Duration `json:"new_within,omitempty"` // only release 0.7.0 asks this
+	NewWithin   time.Duration `json:"new_within,omitempty"` // see report.NewlyWorking
 	WantsOffers bool          `json:"wants_offers,omitempty"`
 	WantsOthers bool          `json:"wants_others,omitempty"` // see report.OthersFailing
 	// Trial has the units that the asker wants. Only owners of shards need them; planners read registrations.
@@ -34,8 +34,8 @@ type report struct {
 	OthersPersistent int `json:"others_persistent,omitempty"`
 	// LongFailing counts the keys that have failed for long enough to affect the cluster's health.
 	LongFailing int `json:"long_failing,omitempty"`
-	// NewlyWorking counts the working runs that began within the question's NewWithin. A node of release
-	// 0.7.0 needs it to take work again.
+	// NewlyWorking counts the working runs that began within the question's NewWithin. Loops need it
+	// for Set.witnessWindow, and a node of release 0.7.0 needs it to take work again.
 	NewlyWorking int `json:"newly_working,omitempty"`
 
 	// These lists divide the question's keys that are on the node.

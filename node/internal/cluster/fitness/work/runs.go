@@ -14,7 +14,7 @@ type callback struct {
 	set      *Set
 	next     *callback // the key's next older callback, or nil
 	id, unit uint64
-	state    state // never lasting, which depends on the time
+	state    state // lasting only for a Verdict; for Runs, that depends on the time
 	running  bool
 	began    time.Duration
 	streak   *streak

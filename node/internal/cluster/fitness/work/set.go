@@ -34,12 +34,14 @@ func (n Name) String() string {
 		return "Own"
 	case base.WorkPool:
 		return fmt.Sprintf("pool %q", n.Name)
+	case base.WorkLoop:
+		return fmt.Sprintf("loop %q", n.Name)
 	default:
 		return fmt.Sprintf("task set %q", n.Name)
 	}
 }
 
-// A Set is this node's part of a task set, of the callbacks of a pool, or of those of Own. It is safe for
+// A Set is this node's part of a task set, of a loop, of the callbacks of a pool, or of those of Own. It is safe for
 // concurrent use.
 type Set struct {
 	monitor *Monitor
@@ -127,7 +129,10 @@ func (s *Set) step(ctx context.Context) time.Duration {
 	if !before.idle() || e.keys.most(key.fails) {
 		followed := before.move.followed
 		departed := len(followed) - e.keys.count(among(followed))
-		e.peers = s.survey(ctx, before.question(), min(departed, sampleSize))
+		q := before.question()
+		q.NewWithin = s.witnessWindow(e)
+		e.needsNewWitness = q.NewWithin > 0
+		e.peers = s.survey(ctx, q, min(departed, sampleSize))
 		e.lasting = s.monitor.lastingRuns(s.group)
 	}
 	j := *before

@@ -1,0 +1,7 @@
+// Package loops names and reads the records of package sweep, and counts the work of a node's loops. It runs
+// no loop, so the admin API and the metrics use it too.
+//
+// Each shard or partition of a loop has one record, a looppb.Position, in the shard of its hold. The key is
+// "oarlock/sweep/NAME/POOL/SIZE/INDEX". NAME is escaped, and POOL is empty for shards. SIZE is the number of
+// shards or partitions, and INDEX counts from 0 for both. Releases up to 0.9.0 ignore and preserve these records.
+package loops

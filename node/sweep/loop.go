@@ -1,0 +1,136 @@
+package sweep
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
+	"github.com/oarlock/oarlock/node/internal/upper/loops"
+	"github.com/oarlock/oarlock/node/pool"
+)
+
+const (
+	defaultTimeout     = 5 * time.Second
+	defaultConcurrency = 16
+
+	maxName        = 128
+	maxConcurrency = 10_000
+	// maxEvery keeps all times within the range of the stored nanoseconds.
+	maxEvery = 10 * 366 * 24 * time.Hour
+	// minDuration refuses a number without a unit, such as Every: 60.
+	minDuration = time.Millisecond
+)
+
+// A Loop calls Do for each key, in rounds.
+type Loop struct {
+	// Name identifies the loop in its stored positions, the log, node.Node.Health and the metrics. It is
+	// required, and has up to 128 bytes. A new name begins a new round at once.
+	Name string
+	// Every is the time between rounds, and is required. Rounds are due at its multiples in UTC plus Offset, so
+	// 24 h and 2 h mean 02:00 UTC. The first round begins at once, and a late round as soon as it can. A missed
+	// round is not made up. After a change of either field, rounds stay more than half of Every apart.
+	Every, Offset time.Duration
+	// Timeout limits each call of Keys, Page and Do. Zero means 5 s. A call that outlasts its context has failed,
+	// even if it returns nil.
+	Timeout time.Duration
+	// Concurrency limits how many of those calls run at a time on this node, up to 10,000. Zero means 16.
+	Concurrency int
+	// Pool divides the keys among the partitions of a pool instead of the shards. It is optional.
+	Pool *pool.Pool
+
+	// Keys returns all keys, in any order. Each node calls it about once in a round. Set either Keys or Page.
+	Keys func(ctx context.Context) ([]string, error)
+	// Page is for lists that are too long for Keys. It returns the next keys of p that follow after, in a fixed
+	// order of its own. A round begins with an empty after, so pass cmp.Or(after, "0") for a positive integer
+	// column. An empty page ends the round, so select the keys of p in the query, and do not filter its result.
+	// A key that p does not contain fails without a call of Do.
+	Page func(ctx context.Context, p Part, after string) ([]string, error)
+	// Do does the work for one key, on the node that holds p. It runs concurrently for different keys, and must
+	// be safe to repeat; see [Part.Round]. Fence its writes with p, as in node.Node.Own. Return nil for a key that
+	// has been deleted since it was listed. The empty key is ignored.
+	Do func(ctx context.Context, p Part, key string) error
+}
+
+// Run runs this node's share of the loop. Call it on every worker.
+//
+// Run blocks until ctx ends or the node stops, and returns the cause of ctx or node.ErrClosed. It fails at once
+// with node.ErrInvalid if a field is invalid, and with node.ErrConflict if a loop with this name runs on the node.
+//
+// # Failures
+//
+// An error, a panic or a timeout fails only that key. The key is retried with a backoff of up to Every or
+// 5 minutes, and node.Node.Health names it after 30 s. A call that ignores its timeout is left behind, and its key
+// fails on this node until the call returns.
+//
+// If many keys fail in a row, the round waits until some key succeeds. That test may repeat a key. A shard or
+// partition retries up to 1,000 failing keys. Further keys wait for the next round, and Health counts them.
+// Health also warns of rounds that last longer than both Every and 30 s.
+//
+// # Handovers and releases
+//
+// A handover gives the running calls most of Config.DrainTimeout. The next holder repeats the calls that were cut
+// off, and continues the round. After a crash, it repeats up to 10 s of work. After a recovery or a restore, it
+// continues from the restored position.
+//
+// The results of keys decide whether a release passes its probes, and whether the work moves; see node.UnfitWork.
+// A process that starts between rounds therefore repeats one key. If Every exceeds an hour, it only lists keys
+// instead. A shard or partition without keys does not count.
+//
+// # Clocks
+//
+// Rounds follow the median clock of up to five nodes, so one wrong clock among three starts no round early.
+func (l Loop) Run(ctx context.Context, n *node.Node) error { return l.run(ctx, n, time.Now) }
+
+func (l Loop) run(ctx context.Context, n *node.Node, wallClock func() time.Time) error {
+	if err := l.validate(n); err != nil {
+		return fmt.Errorf("loop %.128q: %w", l.Name, err)
+	}
+	l.Timeout = cmp.Or(l.Timeout, defaultTimeout)
+	l.Concurrency = cmp.Or(l.Concurrency, defaultConcurrency)
+	local := loops.LocalOf(n, l.Name)
+	if local.Running.Swap(true) {
+		return fmt.Errorf("loop %q: %w: it already runs on this node", l.Name, node.ErrConflict)
+	}
+	defer local.Running.Store(false)
+
+	w, stop := startWorker(l, n, local, wallClock)
+	defer stop()
+	ctx = work.WithVerdicts(ctx)
+	if l.Pool != nil {
+		return l.Pool.Serve(ctx, func(ctx context.Context, p *pool.Partition) error {
+			id := loops.ID{Loop: l.Name, Pool: l.Pool.Name(), Size: p.Of(), Index: p.Index()}
+			return newRun(w, Part{held: p, index: p.Index()}, id).run(ctx)
+		})
+	}
+	return n.Own(ctx, &node.OwnOptions{Name: l.Name}, func(ctx context.Context, o node.Ownership) error {
+		id := loops.ID{Loop: l.Name, Size: len(slices.Collect(n.Shards())), Index: o.Shard().ID() - 1}
+		return newRun(w, Part{held: o, index: o.Shard().ID()}, id).run(ctx)
+	})
+}
+
+func (l Loop) validate(n *node.Node) (problems error) {
+	check := func(ok bool, problem string) {
+		if !ok {
+			problems = errors.Join(problems, fmt.Errorf("%w: %s", node.ErrInvalid, problem))
+		}
+	}
+	check(n != nil, "the node is nil")
+	check(l.Name != "" && len(l.Name) <= maxName, fmt.Sprintf("Name has %d bytes: give 1 to %d", len(l.Name), maxName))
+	check(l.Every >= minDuration && l.Every <= maxEvery, fmt.Sprintf("Every is %v: give 1ms to 10 years", l.Every))
+	check(l.Offset == 0 || l.Offset > 0 && l.Offset < l.Every, fmt.Sprintf("Offset is %v: give at least zero, and less than Every", l.Offset))
+	check(l.Timeout == 0 || l.Timeout >= minDuration, fmt.Sprintf("Timeout is %v: give at least 1ms, or zero for 5s", l.Timeout))
+	check(l.Concurrency >= 0 && l.Concurrency <= maxConcurrency, fmt.Sprintf("Concurrency is %d: give 0 to %d", l.Concurrency, maxConcurrency))
+	check((l.Keys == nil) != (l.Page == nil), "set either Keys or Page")
+	check(l.Do != nil, "Do is nil")
+	return problems
+}
+
+// due returns the latest time, up to t, at which a round was due.
+func (l Loop) due(t time.Time) time.Time {
+	return t.Add(-l.Offset).Truncate(l.Every).Add(l.Offset)
+}

@@ -1,0 +1,301 @@
+package sweep
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/upper/loops"
+	"github.com/oarlock/oarlock/node/internal/upper/loops/looppb"
+)
+
+const (
+	// drainShare is the part of DrainTimeout that running calls get. The rest is for storing the position.
+	drainShare = 0.8
+	// resultBuffer lets callers go on without waiting for the run's goroutine.
+	resultBuffer = 16
+
+	misplacedWarning = "loop %q: Page lists keys of other shards or partitions: fill the shard column with node.ShardOf"
+)
+
+var errMisplaced = errors.New("the key belongs to another shard or partition than that for which Page has listed it")
+
+// A run is the loop under one hold. Only its own goroutine changes it.
+type run struct {
+	*worker
+	part     Part
+	id       loops.ID
+	log      hclog.Logger
+	warnings map[string]bool // by topic
+	progress
+	judgment
+
+	callCtx context.Context // outlasts the start of a handover
+	results chan result
+	retries int // the running calls that have come from the queue
+	timer   *time.Timer
+}
+
+// progress is how far a run has got.
+type progress struct {
+	pos     *looppb.Position // without After and Pending, which save fills in
+	after   string           // the last key that the round has started
+	pending pendingKeys
+
+	page      []string // the listed keys that the round has not started
+	pageStart string   // the first key of the round's latest page
+	misplaced bool     // the round has listed a key that the hold does not contain
+
+	saveAt           time.Time // zero if the stored position is current
+	ancestorsChecked bool
+}
+
+func newRun(w *worker, part Part, id loops.ID) *run {
+	r := &run{worker: w, part: part, id: id, warnings: map[string]bool{}, results: make(chan result, resultBuffer)}
+	r.log = w.rt.Log.With("name", w.Name, r.unitName(), part.index)
+	r.pos = &looppb.Position{}
+	r.pending.byName = map[string]*pendingKey{}
+	r.judgment = judgment{tolerance: minTolerance, listings: w.rt.Failures.Attempts(base.Work{Kind: base.WorkListing, Name: w.Name})}
+	return r
+}
+
+func (r *run) unitName() string {
+	if r.Pool != nil {
+		return "partition"
+	}
+	return "shard"
+}
+
+// run returns when ctx ends. It fails only if it cannot read the position.
+func (r *run) run(ctx context.Context) error {
+	r.verdict = r.set.Verdict(uint64(r.part.index))
+	r.holds.Add(1)
+	defer r.close()
+	if err := r.load(base.InBackground(ctx)); err != nil {
+		return err
+	}
+	if err := r.clock.refresh(ctx); err != nil {
+		return err
+	}
+	r.pos.Every = int64(r.Every)
+	r.publish()
+	ctx = base.InCallback(ctx, func() string { return fmt.Sprintf("loop %q in %s %d", r.Name, r.unitName(), r.part.index) })
+	stop := r.outlast(ctx)
+	defer stop()
+	r.timer = time.NewTimer(syncx.Never)
+	for ctx.Err() == nil && r.part.Check() == nil {
+		r.step(ctx)
+	}
+	r.await()
+	r.save(ctx)
+	return nil
+}
+
+func (r *run) close() {
+	r.holds.Add(-1)
+	r.verdict.Withdraw()
+	r.listings.Reset()
+	r.pending.drop(func(*pendingKey) bool { return true })
+	r.local.Forget(r.id)
+	for topic := range r.warnings {
+		r.warnIf(false, topic, "")
+	}
+}
+
+// outlast sets the context of Do. It ends with the hold, or shortly before a handover stops waiting.
+func (r *run) outlast(ctx context.Context) (stop func()) {
+	callCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	r.callCtx = callCtx
+	unregister := context.AfterFunc(ctx, func() { // Stops with the run.
+		if r.part.Check() == nil {
+			syncx.Sleep(callCtx, time.Duration(drainShare*float64(r.rt.Config.DrainTimeout)))
+		}
+		cancel(context.Cause(ctx))
+	})
+	return func() {
+		unregister()
+		cancel(nil)
+	}
+}
+
+// step does the most urgent thing that is due, or waits.
+func (r *run) step(ctx context.Context) {
+	now := time.Now()
+	stalled := r.isStalled()
+	wait := clockLife // The clock's next comparison may bring the round forward.
+	isDue := func(t time.Time) bool {
+		wait = min(wait, t.Sub(now))
+		return wait <= 0
+	}
+	switch {
+	case !r.saveAt.IsZero() && isDue(r.saveAt):
+		if r.isListing() && r.isOverlong() {
+			r.warnOfDuration(true)
+		}
+		r.save(ctx)
+	case !stalled && r.mayRetry() && isDue(r.pending.queue[0].due):
+		r.retry(ctx)
+	case !stalled && !r.isListing() && r.clock.refresh(ctx) == nil && isDue(now.Add(r.untilRound())):
+		r.beginRound()
+	case !stalled && r.isListing() && len(r.page) == 0 && isDue(r.pausedUntil):
+		r.turnPage(ctx)
+	case r.needsTest(stalled) && isDue(r.pausedUntil):
+		r.test(ctx)
+	case !stalled && len(r.page) > 0 && !r.pending.isFull():
+		r.startNext(ctx, wait)
+	default:
+		r.offer(ctx, nil, wait)
+	}
+}
+
+// mayRetry reports whether a key waits for a retry, and may have a caller. While the round has other keys to
+// start, the run retries one key at a time. Keys that always hang would otherwise take all callers.
+func (r *run) mayRetry() bool {
+	return len(r.pending.queue) > 0 && (r.retries == 0 || len(r.page) == 0 || r.pending.isFull())
+}
+
+func (r *run) retry(ctx context.Context) {
+	k := r.pending.queue[0]
+	if k.report != nil {
+		k.round = k.latest
+	}
+	if r.offer(ctx, new(r.callFor(k.name, k.round)), saveTime) {
+		r.pending.dequeue()
+		k.isRetry = true
+		r.retries++
+	}
+}
+
+// startNext starts the round's next key, unless something else happens first.
+func (r *run) startNext(ctx context.Context, wait time.Duration) {
+	name, round := r.page[0], r.pos.Round
+	if k := r.pending.byName[name]; k != nil {
+		k.latest = round
+	} else if r.offer(ctx, new(r.callFor(name, round)), wait) {
+		r.pending.byName[name] = &pendingKey{name: name, round: round, latest: round, previous: r.pos.Listed}
+	} else {
+		return
+	}
+	r.page = r.page[1:]
+	r.after = name
+	r.saveBy(time.Now().Add(saveTime))
+}
+
+func (r *run) callFor(key string, round int64) call {
+	p := r.part.in(round)
+	return call{ctx: r.callCtx, id: callID{key: key}, results: r.results, fn: func(ctx context.Context) error {
+		if !p.Contains(key) {
+			return errMisplaced
+		}
+		if err := p.Check(); err != nil { // The process may have been paused while the call waited for a caller.
+			return err
+		}
+		return r.Do(ctx, p, key)
+	}}
+}
+
+// offer waits until a caller takes c, a result arrives, the time has passed, or ctx ends. It reports whether a
+// caller has taken c, which may be nil.
+func (r *run) offer(ctx context.Context, c *call, wait time.Duration) (taken bool) {
+	calls := r.calls
+	if c == nil {
+		calls = nil
+		c = &call{}
+	}
+	r.timer.Reset(wait)
+	select {
+	case calls <- *c:
+		return true
+	case res := <-r.results:
+		r.note(res)
+	case <-r.timer.C:
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// meanwhile runs f in another goroutine, and notes results until f returns. The callers would otherwise wait
+// for this run, and f might wait for a caller.
+func (r *run) meanwhile(f func()) {
+	done := make(chan struct{})
+	go func() { // Stops when f returns.
+		defer close(done)
+		f()
+	}()
+	for {
+		select {
+		case res := <-r.results:
+			r.note(res)
+		case <-done:
+			return
+		}
+	}
+}
+
+// await notes the results of all running calls.
+func (r *run) await() {
+	for r.pending.running() > 0 {
+		r.note(<-r.results)
+	}
+}
+
+// note takes the result of a pending key.
+func (r *run) note(res result) {
+	k := r.pending.byName[res.key]
+	if k.isRetry {
+		r.retries--
+	}
+	blocksFinish := k.report == nil && k.round <= r.pos.Listed
+	switch {
+	case res.err == nil:
+		r.noteSuccess()
+		r.tolerance = minTolerance
+		k.endReport()
+		delete(r.pending.byName, k.name)
+		if k.latest != k.round {
+			again := &pendingKey{name: k.name, round: k.latest, latest: k.latest, previous: k.round}
+			r.pending.byName[k.name] = again
+			r.pending.enqueue(again)
+		}
+	case r.wasInterrupted():
+		r.pending.enqueue(k) // The next holder repeats the call.
+	default:
+		r.noteFailure(res, k.failures == 0)
+		r.noteFailedKey(k, res)
+	}
+	if k.report == nil || res.err == nil || blocksFinish { // Otherwise the stored position stays the same.
+		r.saveBy(time.Now().Add(saveTime))
+	}
+	if blocksFinish {
+		r.noteProgress()
+	}
+}
+
+// wasInterrupted reports whether the end of the hold explains a failure.
+func (r *run) wasInterrupted() bool { return r.callCtx.Err() != nil || r.part.Check() != nil }
+
+func (r *run) noteFailedKey(k *pendingKey, res result) {
+	k.failed(res.began, r.Every)
+	r.pending.enqueue(k)
+	if k.failures&(k.failures-1) == 0 { // Only powers of two are logged, so that bad keys do not flood the log.
+		r.log.Warn("a loop has failed for a key", "key", k.name, "failures", k.failures, "err", res.err)
+	}
+	if k.report == nil && k.failedFor >= base.FailingTime {
+		r.report(k)
+	}
+	if errors.Is(res.err, errMisplaced) {
+		r.misplaced = true
+		r.warnIf(true, "misplaced", misplacedWarning, r.Name)
+	}
+}
+
+// report makes Health name the key.
+func (r *run) report(k *pendingKey) {
+	k.report = r.rt.Failures.Attempts(base.Work{Kind: base.WorkLoop, Name: r.Name, Key: k.name})
+	k.report.Report()
+}

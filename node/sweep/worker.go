@@ -1,0 +1,159 @@
+package sweep
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
+	"github.com/oarlock/oarlock/node/internal/upper/loops"
+)
+
+// grace is how long a function may take to return after its context has ended.
+const grace = 500 * time.Millisecond
+
+var (
+	errStuck  = errors.New("a call has ignored the end of its context, and is still running")
+	errExited = errors.New("the function has exited its goroutine")
+)
+
+// A worker is what the runs of one loop share on a node.
+type worker struct {
+	Loop
+	rt    *base.Runtime
+	local *loops.Local
+	clock clock
+	set   *work.Set
+	holds atomic.Int32 // the runs, including those without keys
+
+	calls chan call // A send succeeds when one of Concurrency callers is free.
+	stuck sync.Map  // the callID of each call that was left behind
+
+	latest    atomic.Int32 // the latest evidence of any run that has called Do
+	firstTest syncx.Mutex  // see run.test
+
+	listing syncx.Mutex // guards keys
+	keys    keyList
+}
+
+// A call is one call of Keys, Page or Do.
+type call struct {
+	ctx     context.Context
+	id      callID
+	fn      func(context.Context) error
+	results chan<- result // gets exactly one result
+}
+
+// A callID identifies the calls that must not overlap.
+type callID struct {
+	key       string // for a listing, the key of the run's record, or empty for Keys
+	isListing bool
+}
+
+type result struct {
+	key   string
+	began time.Time
+	err   error
+}
+
+// startWorker starts the callers. All runs must have ended before stop is called.
+func startWorker(l Loop, n *node.Node, local *loops.Local, wallClock func() time.Time) (_ *worker, stop func()) {
+	w := &worker{Loop: l, rt: bridge.Of(n).Runtime, local: local, clock: clock{node: n, wall: wallClock}, calls: make(chan call)}
+	w.clock.comparing.Init()
+	w.firstTest.Init()
+	w.listing.Init()
+	group := work.Shards
+	if l.Pool != nil {
+		group = work.Pool(l.Pool.Name())
+	}
+	var leave func()
+	w.set, leave = bridge.Of(n).Work.Join(work.Name{Kind: base.WorkLoop, Name: l.Name}, group, func() int { return int(w.holds.Load()) })
+	for range l.Concurrency {
+		go w.serve() // Stops with the worker, when it is idle.
+	}
+	return w, func() {
+		close(w.calls)
+		leave()
+	}
+}
+
+// serve is a caller. Callers are long-lived, because a new goroutine would have to grow its stack for each key.
+func (w *worker) serve() {
+	for c := range w.calls {
+		if !w.execute(c) {
+			return
+		}
+	}
+}
+
+// execute makes a call. It returns false if another caller has taken this caller's place meanwhile.
+func (w *worker) execute(c call) (inPlace bool) {
+	began := time.Now()
+	report := func(err error) { c.results <- result{key: c.id.key, began: began, err: err} }
+	if _, overlaps := w.stuck.Load(c.id); overlaps {
+		report(errStuck)
+		return true
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, w.Timeout)
+	defer cancel()
+
+	// Either the function's end or the end of the grace sends the result, whichever comes first.
+	var first sync.Once
+	abandon := func(err error) {
+		first.Do(func() {
+			w.stuck.Store(c.id, true)
+			report(err)
+			go w.serve() // Replaces this caller.
+		})
+	}
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(grace, func() { abandon(errStuck) }) })
+	defer stop()
+	defer func() {
+		if !inPlace {
+			abandon(errExited) // This has an effect only after runtime.Goexit.
+			w.stuck.Delete(c.id)
+		}
+	}()
+	err := w.protect(ctx, c.fn)
+	first.Do(func() {
+		inPlace = true
+		report(err)
+	})
+	return inPlace
+}
+
+// protect turns a panic or a timeout into an error.
+func (w *worker) protect(ctx context.Context, fn func(context.Context) error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
+		}
+	}()
+	err = fn(ctx)
+	// Callbacks commonly return nil when their context ends. That must not pass for finished work or an empty page.
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return fmt.Errorf("the loop's Timeout of %v has passed: %w", w.Timeout, cmp.Or(err, ctx.Err()))
+	}
+	return cmp.Or(err, ctx.Err())
+}
+
+// callAndWait makes a call as soon as a caller is free, unless ctx ends first.
+func (w *worker) callAndWait(ctx context.Context, c call) result {
+	results := make(chan result, 1)
+	c.results = results
+	select {
+	case w.calls <- c:
+		return <-results
+	case <-ctx.Done():
+		return result{err: ctx.Err()}
+	}
+}
