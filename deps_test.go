@@ -238,7 +238,7 @@ var levels = [][]string{
 // features lists the public packages below node, each with the packages of node/internal that it and
 // its subpackages may import.
 var features = map[string][]string{
-	"node/admin":     {"cluster/moves", "upper/taskstore", "base", "bridge", "base/keyspace", "base/printable", "base/syncx", "storage/writeback"},
+	"node/admin":     {"cluster/moves", "upper/loops", "upper/taskstore", "base", "bridge", "base/keyspace", "base/printable", "base/syncx", "storage/writeback"},
 	"node/app":       {"base", "bridge", "client/forward", "base/printable", "base/syncx", "upper/service", "upper/service/settings"},
 	"node/call":      {"client/admission", "base", "client/call", "base/codec", "wire"},
 	"node/barrier":   {"upper/definitions", "base"},
@@ -251,13 +251,17 @@ var features = map[string][]string{
 	"node/fence":     nil,
 	"node/ids":       nil,
 	"node/limit":     {"bridge", "client/gcra", "client/ratelimit"},
-	"node/metrics":   {"base", "bridge", "base/printable", "client/forward/hop", "cluster/fitness/work"},
+	"node/metrics":   {"upper/loops", "base", "bridge", "base/printable", "client/forward/hop", "cluster/fitness/work"},
 	"node/nodetest":  {"storage/datadir", "env"}, // Package env has the tests' inspector.
 	"node/pool":      {"cluster/moves", "upper/roster", "upper/definitions", "base", "bridge", "client/call", "client/router", "cluster/assign", "cluster/fitness/work", "base/syncx"},
+	"node/sweep":     {"upper/loops", "upper/loops/looppb", "base", "bridge", "cluster/fitness/work", "base/syncx"},
 	"node/task":      {"cluster/moves", "upper/roster", "upper/taskstore", "upper/definitions", "base", "bridge", "client/call", "client/forward/inflight", "cluster/assign", "cluster/fitness/work", "base/codec", "base/hold", "base/keyspace", "base/printable", "base/syncx"},
 
 	// This is what task and pool share.
 	"node/internal/upper/roster": {"bridge", "base/syncx", "cluster/assign"},
+
+	// This is what sweep, admin and metrics share.
+	"node/internal/upper/loops": {"upper/loops/looppb", "base", "bridge", "base/keyspace", "base/syncx"},
 
 	// This is what task and admin share.
 	"node/internal/upper/taskstore": {"base", "bridge", "base/keyspace"},

@@ -49,6 +49,7 @@ type handler struct {
 
 	health      cached[node.Health]
 	lockSummary cached[LockSummary]
+	loopSummary cached[[]Loop]
 	poolSummary cached[Pools]
 	kindSummary cached[[]EntityKind]
 	taskSummary cached[[]TaskSet]
@@ -69,6 +70,7 @@ func Handler(n *node.Node, o *Options) http.Handler {
 	h := &handler{node: n, authorize: o.Authorize, audit: o.Audit, origins: http.NewCrossOriginProtection(), routes: routes()}
 	h.templates = sync.OnceValue(parseTemplates)
 	h.health.maxAge, h.lockSummary.maxAge = time.Second, 10*time.Second
+	h.loopSummary.maxAge = 10 * time.Second
 	h.poolSummary.maxAge = 10 * time.Second
 	h.taskSummary.maxAge = 10 * time.Second
 	h.kindSummary.maxAge = 10 * time.Second

@@ -47,6 +47,8 @@ type Status struct {
 	LastVerified time.Time `json:"last_verified,omitzero"`
 	// Upgrade is nil if no newer format waits, or if the system shard does not answer.
 	Upgrade *Upgrade `json:"upgrade,omitempty"`
+	// Loops has the loops of package sweep that have run lately. It is empty unless all shards answer.
+	Loops []Loop `json:"loops,omitempty"`
 	// Pending is [node.Status.Pending].
 	Pending []string `json:"pending,omitempty"`
 
@@ -193,6 +195,9 @@ func (c *call) statusOf(h node.Health) Status {
 		if slices.ContainsFunc(shard.Replicas, func(r node.ReplicaHealth) bool { return r.Role != node.ReplicaVoter }) {
 			s.ShardsMoving++
 		}
+	}
+	if s.ShardsWithoutOwner == 0 {
+		s.Loops = c.loops()
 	}
 	return s
 }

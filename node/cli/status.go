@@ -92,6 +92,9 @@ func (s *stream) status(st admin.Status) {
 		s.line("Restored: %v, from a backup of %v", date(st.Restored.Time), date(st.Restored.BackupTime))
 	}
 	s.recovered(st.Recovered)
+	for _, l := range st.Loops {
+		s.loop(l)
+	}
 	if len(st.Pending) > 0 {
 		s.line("Pending:  a bootstrap that needs the nodes %v", joinSome(pendingNames(st), 7))
 	}

@@ -284,6 +284,16 @@ groups:
           summary: A job has been running for more than six hours.
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockjobrunningtoolong
 
+      # The range bridges the gap while a shard moves to another node.
+      - alert: OarlockLoopLate
+        expr: max by (cluster, namespace, job, loop) (max_over_time(oarlock_loop_late_seconds[2m])) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A round of loop {{ $labels.loop }} has not finished in time.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocklooplate
+
       - alert: OarlockCronOverdue
         expr: max by (cluster, namespace, job) (max_over_time(oarlock_cron_overdue_seconds{state="waiting"}[10m])) > 3600
         labels:

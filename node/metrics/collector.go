@@ -9,6 +9,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/upper/loops"
 )
 
 const defaultWait = 4 * time.Second
@@ -96,6 +97,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	view.damagedFiles, view.differentReplicas = bridge.Damage(c.n)
 	view.failures = failedWorkOf(c.n)
 	view.sets = bridge.Of(c.n).Work.Summaries()
+	view.loops = loops.Locals(c.n)
 	view.tasks = c.taskSets.read(c.n)
 	for _, f := range statusFamilies() {
 		f.collect(ch, view)

@@ -9,6 +9,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/printable"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
+	"github.com/oarlock/oarlock/node/internal/upper/loops"
 )
 
 // local is what a node knows without asking its disk or other nodes.
@@ -20,6 +21,7 @@ type local struct {
 	failures    []failedWork
 	sets        []work.Summary
 	tasks       []bridge.TaskStats
+	loops       map[string]*loops.Local
 
 	damagedFiles, differentReplicas int
 }
@@ -86,6 +88,10 @@ func statusFamilies() []statusFamily {
 		bySet(gauge("oarlock_work_working", "Keys, partitions and shards on this node whose run has lasted 10 s or returned nil.", "kind", "name"), func(s work.Summary) int { return s.Working }),
 		bySet(gauge("oarlock_work_awaited", "1 while this node's probes fail because no run has worked yet.", "kind", "name"), awaited),
 		byWork(counter("oarlock_work_failures_total", "Runs of callbacks and tasks that failed.", "kind", "name"), func(w failedWork) uint64 { return w.total }),
+
+		{counter("oarlock_loop_keys_total", "Calls of a loop's Do on this node.", "loop", "result"), loopKeys},
+		byLoop("oarlock_loop_finished_round_timestamp_seconds", "When the latest round was due that has finished in all shards or partitions of this node, or 0.", finishedRound),
+		byLoop("oarlock_loop_late_seconds", "How long ago this node's oldest unfinished round should have finished.", lateSeconds),
 
 		{gauge("oarlock_tasks", "Tasks on this node.", "set", "state"), taskStates},
 		byTaskSet("oarlock_task_restarts_total", "Runs that ended for another run, after a failure, a new value or Restart.", func(s bridge.TaskStats) uint64 { return s.Restarts }),

@@ -309,6 +309,21 @@ tests:
               summary: A schedule is more than an hour late, and is failing or not running.
               runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockcronoverdue
 
+  # In job a, the late shard moves to another node. In job b, a round is late only briefly.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_loop_late_seconds{job="a",instance="a1",loop="billing"}', values: '0 10+60x2 stale'}
+      - {series: 'oarlock_loop_late_seconds{job="a",instance="a2",loop="billing"}', values: '0x4 250+60x5'}
+      - {series: 'oarlock_loop_late_seconds{job="b",instance="b1",loop="billing"}', values: '0x4 10 70 0x3'}
+    alert_rule_test:
+      - alertname: OarlockLoopLate
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: a, loop: billing, severity: warning}
+            exp_annotations:
+              summary: A round of loop billing has not finished in time.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocklooplate
+
   - interval: 1m
     input_series:
       - {series: 'oarlock_jobs_held{job="a",instance="a1"}', values: '1x40'}

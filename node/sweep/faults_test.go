@@ -1,0 +1,166 @@
+//go:build integration
+
+package sweep_test
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/sweep"
+)
+
+func hourly(concurrency int) sweep.Loop {
+	return sweep.Loop{Every: time.Hour, Concurrency: concurrency}
+}
+
+// keepKeys removes the other keys. No loop may run yet.
+func (f *fleet) keepKeys(keep func(shard, owner int, key string) bool) {
+	f.keys = slices.DeleteFunc(f.keys, func(key string) bool {
+		shard := node.ShardOf(key, f.shards)
+		return !keep(shard, f.Owner(shard), key)
+	})
+}
+
+// An outage of 90 s makes no key miss its round, and moves no work. Health reports it meanwhile.
+func TestLoop_Outage(t *testing.T) {
+	for title, test := range map[string]struct {
+		setting
+		down fault
+	}{
+		"DatabaseRefuses": {setting{Loop: hourly(2), paged: true}, failing(everything)},
+		"DatabaseHangs":   {setting{Loop: hourly(2), paged: true}, hanging(everything)},
+		"OnlyDoFails":     {setting{Loop: hourly(2)}, failing(allWork)},
+		"Pool":            {setting{Loop: hourly(2), partitions: 12}, failing(everything)},
+	} {
+		test.customers = 1800
+		test.work = 100 * time.Millisecond
+		t.Run(title, func(t *testing.T) {
+			withFleet(t, test.setting, func(t *testing.T, f *fleet) {
+				time.Sleep(10 * time.Second)
+				f.setFault(test.down)
+				before := f.tally(nil)
+				time.Sleep(90 * time.Second)
+				f.wantHealth(node.VerdictDegraded, `all keys of loop "billing" keep failing`)
+				if got := f.tally(nil); got.holds != before.holds || got.calls-before.calls > 100*got.holds {
+					t.Errorf("got %+v after %+v, want no move and few calls", got, before)
+				}
+				if got := f.summary(); !got.Finished.IsZero() {
+					t.Errorf("got %+v, want an unfinished round", got)
+				}
+				f.setFault(nil)
+				if got := f.awaitServed(90*time.Second, nil); got.repeats > got.holds {
+					t.Errorf("got %+v, want at most one repeat for each hold", got)
+				}
+				time.Sleep(5 * time.Second)
+				f.wantHealth(node.VerdictHealthy, "")
+			})
+		})
+	}
+}
+
+// A peer that finished its round before an outage does not show that the failing node is at fault. If the
+// failures last, they may be the node's own, so its work moves.
+func TestLoop_FailuresBesideIdlePeers(t *testing.T) {
+	s := setting{Loop: sweep.Loop{Every: day, Concurrency: 2}, customers: 1800, work: 100 * time.Millisecond, manual: true}
+	withFleet(t, s, func(t *testing.T, f *fleet) {
+		f.keepKeys(func(_, owner int, key string) bool { return owner == 2 || key < customer(60) })
+		f.startAll()
+		time.Sleep(10 * time.Second)
+		f.setFault(failing(workOn2))
+		time.Sleep(2 * time.Minute)
+		f.wantHealth(node.VerdictHealthy, `loop "billing" keeps failing for key`)
+		if got := f.tally(nil); got.holds != f.shards {
+			t.Errorf("got %+v, want no move", got)
+		}
+		f.awaitServed(3*time.Minute, nil)
+	})
+}
+
+// A node whose calls begin to fail gives its work to peers whose calls succeed.
+func TestLoop_NodeLosesDatabase(t *testing.T) {
+	withFleet(t, setting{Loop: sweep.Loop{Every: 20 * time.Second}, customers: 30}, func(t *testing.T, f *fleet) {
+		time.Sleep(30 * time.Second)
+		f.setFault(hanging(workOn2))
+		f.forgetCalls()
+		f.awaitServed(time.Minute, nil)
+		f.Await("node 2 to be unfit", func() bool { return f.Node(2).Unfit() == node.UnfitWork })
+		f.setFault(nil)
+		if within(2*time.Minute, func() bool { return f.Node(2).Unfit() == "" }) == 2*time.Minute {
+			t.Error("the node stays unfit")
+		}
+	})
+}
+
+// Many bad keys, even more than can be retried, hold up no good key, and are reported.
+func TestLoop_ManyBadKeys(t *testing.T) {
+	for title, test := range map[string]struct {
+		bad  func(string) bool
+		want string
+	}{
+		"FirstKeys":   {func(key string) bool { return key < customer(300) }, `keeps failing for key "c00000" and 299 more`},
+		"LongSeries":  {func(key string) bool { return key < customer(2500) }, "more failing keys than it can retry"},
+		"EverySecond": {func(key string) bool { return key[5]%2 == 0 }, "more failing keys than it can retry"},
+	} {
+		s := setting{Loop: sweep.Loop{Every: day}, nodes: 1, shards: 1, customers: 5000, paged: true, fault: failing(workFor(test.bad))}
+		t.Run(title, func(t *testing.T) {
+			withFleet(t, s, func(t *testing.T, f *fleet) {
+				f.awaitServed(3*time.Minute, test.bad)
+				time.Sleep(time.Minute)
+				f.wantHealth(node.VerdictHealthy, test.want)
+				if got, want := f.summary(), f.tally(nil).never; got.Failing != want || got.Finished.IsZero() {
+					t.Errorf("got %+v, want a finished round with %d failing keys", got, want)
+				}
+				if got := f.tally(nil); got.repeats > 10 {
+					t.Errorf("got %+v, want few repeats", got)
+				}
+			})
+		})
+	}
+}
+
+// If a third of all calls fail at random, the round slows down and skips no key.
+func TestLoop_FlakyCalls(t *testing.T) {
+	flaky := failing(func(_ int, key string) bool { return key != "" && rand.N(3) == 0 })
+	withFleet(t, setting{Loop: sweep.Loop{Every: day, Concurrency: 64}, nodes: 1, shards: 1, customers: 10_000, fault: flaky}, func(t *testing.T, f *fleet) {
+		time.Sleep(20 * time.Second)
+		f.setFault(nil)
+		f.awaitServed(time.Minute, nil)
+	})
+}
+
+// Keys that are slow or hang do not delay the others.
+func TestLoop_SlowKeys(t *testing.T) {
+	hangs := func(key string) bool { return key[3:] == "003" || key[3:] == "503" }
+	slow := func(ctx context.Context, _ int, key string) error {
+		if key != "" && hangs(key) {
+			<-ctx.Done()
+		} else if key != "" && key[4:] == "50" {
+			syncx.Sleep(ctx, 20*time.Second)
+		}
+		return ctx.Err()
+	}
+	l := sweep.Loop{Every: 30 * time.Second, Timeout: 25 * time.Second, Concurrency: 64}
+	withFleet(t, setting{Loop: l, nodes: 1, shards: 2, customers: 1500, work: 300 * time.Millisecond, fault: slow}, func(t *testing.T, f *fleet) {
+		time.Sleep(time.Until(time.Now().Truncate(l.Every).Add(l.Every - time.Second)))
+		time.Sleep(time.Minute)
+		f.forgetCalls()
+		time.Sleep(2 * time.Minute)
+		if got := f.tally(hangs); got.least != 4 || got.most != 4 {
+			t.Errorf("got %+v, want four calls for each key", got)
+		}
+	})
+}
+
+// Keys that always hang do not take all callers for their retries.
+func TestLoop_RetriesYield(t *testing.T) {
+	bad := func(key string) bool { return key < customer(200) && isEveryTenth(key) }
+	l := sweep.Loop{Every: time.Hour, Timeout: 5 * time.Second, Concurrency: 8}
+	withFleet(t, setting{Loop: l, nodes: 1, shards: 1, customers: 2000, work: 100 * time.Millisecond, fault: hanging(workFor(bad))}, func(t *testing.T, f *fleet) {
+		f.awaitServed(50*time.Second, bad) // The first calls alone take 37 s.
+	})
+}

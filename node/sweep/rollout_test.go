@@ -1,0 +1,138 @@
+//go:build integration
+
+package sweep_test
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/sweep"
+)
+
+// A broken release stays unready and loses its work, and its rollback gets ready.
+func TestLoop_BrokenRelease(t *testing.T) {
+	often := sweep.Loop{Every: 20 * time.Second}
+	for title, test := range map[string]struct {
+		setting
+		broken            fault
+		sparse, neighbour bool
+	}{
+		"DoFails":        {setting: setting{Loop: sweep.Loop{Every: 3 * time.Second}}, broken: failing(workOn2)},
+		"DoHangs":        {setting: setting{Loop: often, paged: true}, broken: hanging(workOn2)},
+		"ListingFails":   {setting: setting{Loop: often}, broken: failing(listOn2)},
+		"EmptyShards":    {setting: setting{Loop: often, shards: 9}, broken: failing(workOn2), sparse: true},
+		"BetweenRounds":  {setting: setting{Loop: hourly(0)}, broken: panicking(workOn2)},
+		"Pool":           {setting: setting{Loop: often, partitions: 48}, broken: failing(workOn2)},
+		"OtherLoopWorks": {setting: setting{Loop: often}, broken: failing(workOn2), neighbour: true},
+	} {
+		test.customers = 100
+		test.manual = true
+		t.Run(title, func(t *testing.T) {
+			withFleet(t, test.setting, func(t *testing.T, f *fleet) {
+				kept := map[int]int{} // the only shard of each node that has keys
+				f.keepKeys(func(shard, owner int, _ string) bool {
+					kept[owner] = cmp.Or(kept[owner], shard)
+					return !test.sparse || kept[owner] == shard
+				})
+				f.startAll()
+				time.Sleep(30 * time.Second)
+				f.restart(2, test.broken, 0)
+				if test.neighbour {
+					other := validLoop()
+					other.Name = "neighbour"
+					other.Keys = func(context.Context) ([]string, error) { return f.keys, nil }
+					for _, n := range f.Nodes() {
+						go other.Run(t.Context(), n) // Stops with the test.
+					}
+				}
+				wasUnfit := false
+				const watched = 90 * time.Second
+				unready := within(watched, func() bool {
+					wasUnfit = wasUnfit || f.Node(2).Unfit() == node.UnfitWork
+					return harness.Probe(f.Node(2), "/readyz").Code == http.StatusOK
+				})
+				if unready != watched || !wasUnfit {
+					t.Errorf("the broken process was unready for %v of %v, and unfit: %v", unready, watched, wasUnfit)
+				}
+				if f.Every < time.Minute {
+					f.forgetCalls()
+					f.awaitServed(time.Minute, nil)
+				}
+				if took := f.restart(2, nil, time.Minute); took > 30*time.Second {
+					t.Errorf("the rollback was ready after %v", took)
+				}
+			})
+		})
+	}
+}
+
+// A rollout between two rounds passes the gate, and repeats at most one key in each new process.
+func TestLoop_RolloutBetweenRounds(t *testing.T) {
+	for title, test := range map[string]struct {
+		setting
+		wantRepeats int
+	}{
+		"Hourly":          {setting{Loop: hourly(0), customers: 600}, 3},
+		"SmallPartitions": {setting{Loop: hourly(0), customers: 100, partitions: 96}, 3},
+		"Daily":           {setting{Loop: sweep.Loop{Every: day}, customers: 300}, 0},
+		"DailyWithBadKey": {setting{Loop: sweep.Loop{Every: day}, customers: 300, fault: failing(workFor(isEveryTenth))}, 0},
+		"NoKeys":          {setting{Loop: hourly(0)}, 0},
+		"OnlyKeyIsBad":    {setting{Loop: hourly(0), customers: 1, shards: 3, paged: true, fault: failing(allWork)}, 0},
+	} {
+		t.Run(title, func(t *testing.T) {
+			withFleet(t, test.setting, func(t *testing.T, f *fleet) {
+				time.Sleep(45 * time.Second)
+				before := f.tally(nil)
+				for i := range 3 {
+					if took := f.restart(i, test.fault, time.Minute); took > 30*time.Second {
+						t.Errorf("node %d was ready after %v", i, took)
+					}
+					time.Sleep(5 * time.Second)
+				}
+				if got := f.tally(nil); got.repeats-before.repeats > test.wantRepeats {
+					t.Errorf("got %+v after %+v, want at most %d repeats", got, before, test.wantRepeats)
+				}
+				if test.fault != nil {
+					f.wantHealth(node.VerdictHealthy, "keeps failing for key")
+				} else {
+					f.wantHealth(node.VerdictHealthy, "")
+				}
+			})
+		})
+	}
+}
+
+// A round of 100 s serves each key through nine restarts, and no call is cut off.
+func TestLoop_RestartsInRound(t *testing.T) {
+	for title, partitions := range map[string]int{"Shards": 0, "Pool": 12} {
+		s := setting{Loop: sweep.Loop{Every: day, Concurrency: 2}, customers: 1200, work: 500 * time.Millisecond, partitions: partitions, paged: true}
+		t.Run(title, func(t *testing.T) {
+			withFleet(t, s, func(t *testing.T, f *fleet) {
+				for i := range 9 {
+					time.Sleep(15 * time.Second)
+					f.restart(i%3, nil, 2*time.Second)
+				}
+				if got := f.tally(nil); got.never > 0 || got.calls != f.customers || got.peak > 2 {
+					t.Errorf("got %+v, want one call for each key, two at a time", got)
+				}
+			})
+		})
+	}
+}
+
+// A crash repeats at most 10 s of the node's work, in the same round.
+func TestLoop_Crash(t *testing.T) {
+	withFleet(t, setting{Loop: hourly(2), customers: 3000, work: 100 * time.Millisecond}, func(t *testing.T, f *fleet) {
+		time.Sleep(39 * time.Second)
+		f.kill(2)
+		got := f.awaitServed(2*time.Minute, nil)
+		if got.repeats > 210 || got.most > 2 {
+			t.Errorf("got %+v, want at most 210 repeats", got)
+		}
+	})
+}
