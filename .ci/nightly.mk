@@ -198,6 +198,7 @@ soak:
 deploying:
 	$(need) pg_createcluster postgresql
 	$(deep) examples/outbox -run ^TestDeploying
+	$(deep) examples/outbox -run ^TestLoop_Processes
 
 # Each kind runs three of the test's six lanes. Six clusters at once starve two cores, and leases expire.
 deployment_tests := ^TestControllers/^(deployment|delete-all|crashing|scaling|total-loss|recovery)$$

@@ -1,6 +1,6 @@
 // Bench measures oarlock with real processes on a real disk:
 //
-//	go run ./bench          writes, locks, reads and tasks, under 2 minutes
+//	go run ./bench          writes, locks, reads, tasks and a loop, under 2 minutes
 //	go run ./bench -quick   the main workloads, under 5 minutes
 //	go run ./bench -full    all workloads, under 90 minutes
 //	go run ./bench -store   a million records and an hour of writes, about 150 minutes
@@ -56,6 +56,9 @@
 //   - routed: send an HTTP request for one of 1,000 tasks to the client's own process. About two
 //     thirds of the requests are forwarded.
 //   - takeover-tasks: the time from SIGKILL of the process with the most tasks until all 1,000 run again.
+//   - loop: the keys a second of a sweep.Loop with 100,000 keys, an empty Do, and no pause between rounds.
+//   - takeover-loop: the time from SIGKILL of the process with the most shards until the round has
+//     continued in all shards. A key takes 10 ms.
 //   - takeover-owner: the time from SIGKILL of the process that leads the most shards until Own
 //     callbacks have started elsewhere for all of them. Other systems use elections in place of
 //     Own. Their victim holds those elections but does not lead the store, so they measure session

@@ -59,8 +59,8 @@ func TestRun_Check(t *testing.T) {
 	slices.Sort(got)
 	want := []string{
 		"campaign", "churn-1ms", "churn-1ms-disk", "churn-1ms-memory", "fill", "fill-disk", "fill-memory", "fill-restart", "fill-written",
-		"found", "get", "handoff", "handover", "held-cpu", "held-memory", "idle-cpu", "idle-memory", "lock", "put", "put-random", "restart",
-		"routed", "takeover-lock", "takeover-owner", "takeover-tasks", "update", "watch",
+		"found", "get", "handoff", "handover", "held-cpu", "held-memory", "idle-cpu", "idle-memory", "lock", "loop", "put", "put-random", "restart",
+		"routed", "takeover-lock", "takeover-loop", "takeover-owner", "takeover-tasks", "update", "watch",
 	}
 	if harness.WrittenTo(dir) == 0 { // its file system has no device that counts
 		want = slices.DeleteFunc(want, func(w string) bool { return w == harness.FillWritten })

@@ -57,7 +57,7 @@ func TestMixed_Readme(t *testing.T) {
 	runInModule(t, "app", save("main.go", program)+withFreePorts(t, before+commands+after))
 }
 
-// The README's loop passes the tests in testdata, which add faults to its function quote.
+// The README's loop passes the tests in testdata, which add faults to its function Do.
 func TestMixed_ReadmeLoop(t *testing.T) {
 	requireMixed(t)
 	t.Parallel()
@@ -66,7 +66,7 @@ func TestMixed_ReadmeLoop(t *testing.T) {
 		`"github.com/oarlock/oarlock/node/app"`: "",
 		"app.Main(setUp)":                       "",
 		"*app.App":                              "*testApp",
-		"defer lock.Unlock(ctx)":                "defer lock.Unlock(ctx)\nif err := fault(customer); err != nil { return err }",
+		`slog.Info("quoting"`:                   "if err := fault(customer); err != nil { return err }\n" + `slog.Info("quoting"`,
 	} {
 		if strings.Count(program, old) != 1 {
 			t.Fatalf("the program does not have %q exactly once", old)
@@ -83,8 +83,8 @@ func TestMixed_ReadmeLoop(t *testing.T) {
 // The README's program stays short.
 func TestReadme_Program(t *testing.T) {
 	program := blockWith(t, readPages(t)["README.md"], "package main")
-	if lines := strings.Count(program, "\n"); lines > 65 {
-		t.Errorf("got %d lines, want at most 65", lines)
+	if lines := strings.Count(program, "\n"); lines > 40 {
+		t.Errorf("got %d lines, want at most 40", lines)
 	}
 }
 

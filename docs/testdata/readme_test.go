@@ -14,9 +14,9 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-const customers, defaultShards = 100, 16
+const customerCount, defaultShards = 100, 16
 
-// fault stands for a fault in the program's own code. The README's quote calls it.
+// fault stands for a fault in the program's own code. The README's Do calls it.
 var fault func(customer string) error
 
 // runProgram runs the README's set-up on one node.
@@ -42,35 +42,36 @@ type testApp struct {
 
 func (a *testApp) Go(f func(context.Context) error) { go f(a.ctx) } // Stops with the test.
 
-// A bad customer and a held lock neither starve nor hurry the other customers of their shards.
-func TestBadCustomerAndHeldLock(t *testing.T) {
-	const bad, locked = "customer-7", "customer-25" // in a large and in a small shard
+// A bad customer and a slow customer neither starve nor hurry the other customers of their shards.
+func TestBadAndSlowCustomers(t *testing.T) {
+	const bad, slow = "customer-7", "customer-25" // in a large and in a small shard
 	fault = func(customer string) error {
-		if customer == bad {
+		switch customer {
+		case bad:
 			return errors.New("bad data")
+		case slow:
+			time.Sleep(8 * time.Second)
 		}
 		return nil
 	}
 	runProgram(t, defaultShards, func(t *testing.T, n *node.Node, start func()) {
-		if _, err := n.Shard(locked).Lock(t.Context(), locked, nil); err != nil {
-			t.Fatal(err)
-		}
 		start()
-		time.Sleep(40 * time.Second) // A round takes 3 s, or 4 s with the held lock.
-		for i := range customers {
+		time.Sleep(40 * time.Second)
+		for i := range customerCount {
 			customer := fmt.Sprint("customer-", i)
 			r, _ := n.Shard(customer).Get(t.Context(), customer)
-			if customer != bad && customer != locked && (r.Version < 9 || r.Version > 14) {
-				t.Errorf("%s: got %d quotes, want 9 to 14", customer, r.Version)
+			if customer != bad && customer != slow && (r.Version < 13 || r.Version > 15) {
+				t.Errorf("%s: got %d quotes, want 13 to 15", customer, r.Version)
 			}
 		}
-		if h, err := n.Health(t.Context()); err != nil || h.Verdict != node.VerdictHealthy {
-			t.Errorf("got %s, %q, %v, want a healthy cluster", h.Verdict, h.Problems, err)
+		h, err := n.Health(t.Context())
+		if err != nil || h.Verdict != node.VerdictHealthy || !strings.Contains(fmt.Sprint(h.Warnings), `"customer-25" and 1 more`) {
+			t.Errorf("got %s, %q, %q, %v, want a healthy cluster that names the customers", h.Verdict, h.Problems, h.Warnings, err)
 		}
 	})
 }
 
-// If every quote fails, the callback of every shard fails. A single callback that kept running would let a
+// If every quote fails, every shard with customers fails. A single shard that seemed to work would let a
 // broken release pass its probes.
 func TestBrokenRelease(t *testing.T) {
 	for _, c := range []struct {
@@ -78,8 +79,8 @@ func TestBrokenRelease(t *testing.T) {
 		delay  time.Duration
 	}{
 		{defaultShards, 0},
-		{defaultShards, 3 * time.Second}, // Most whole rounds would last over 10 s.
-		{48, 0},                          // Some shards have no customer.
+		{defaultShards, 3 * time.Second},
+		{48, 0}, // Some shards have no customer.
 	} {
 		fault = func(string) error {
 			time.Sleep(c.delay)
@@ -88,10 +89,10 @@ func TestBrokenRelease(t *testing.T) {
 		runProgram(t, c.shards, func(t *testing.T, n *node.Node, start func()) {
 			start()
 			time.Sleep(time.Minute)
-			want := fmt.Sprintf("the callback of Own keeps failing for shard 1 and %d more", c.shards-1)
+			const want = `all keys of loop "quotes" keep failing`
 			h, err := n.Health(t.Context())
-			if got := fmt.Sprint(h.Warnings); err != nil || !strings.Contains(got, want) {
-				t.Errorf("%d shards, failures after %v: got the warnings %s, %v, want %q", c.shards, c.delay, got, err, want)
+			if got := fmt.Sprint(h.Problems); err != nil || !strings.Contains(got, want) {
+				t.Errorf("%d shards, failures after %v: got the problems %s, %v, want %q", c.shards, c.delay, got, err, want)
 			}
 		})
 	}

@@ -30,6 +30,10 @@ func TestMain(m *testing.M) {
 		runMeter()
 		return
 	}
+	if os.Getenv(childVariable) == accountsChild {
+		runAccounts()
+		return
+	}
 	if os.Getenv(childVariable) != "" {
 		main()
 		return
@@ -39,7 +43,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -47,7 +51,7 @@ func must(t *testing.T, err error) {
 }
 
 // await waits until ok returns true, for as long as all the given processes run.
-func await(t *testing.T, what string, ok func() bool, needed ...*process) {
+func await(t testing.TB, what string, ok func() bool, needed ...*process) {
 	t.Helper()
 	deadline := time.After(90 * time.Second)
 	for tick := time.Tick(50 * time.Millisecond); !ok(); {
@@ -108,7 +112,7 @@ type process struct {
 }
 
 // startProcess passes the spans that the process prints to hear.
-func startProcess(t *testing.T, name string, hear func(span), binary string, args ...string) *process {
+func startProcess(t testing.TB, name string, hear func(span), binary string, args ...string) *process {
 	p := &process{logFile: filepath.Join(t.TempDir(), "log")}
 	var err error
 	p.Process, err = procs.Start(name, p.logFile, binary, args, hear, func(err error) { p.exit = err })
@@ -135,13 +139,13 @@ func (p *process) stop(signal os.Signal) error {
 
 // A database is a PostgreSQL server that belongs to one test.
 type database struct {
-	t        *testing.T
+	t        testing.TB
 	dir, dsn string
 	pool     *pgxpool.Pool
 	server   *process
 }
 
-func newDatabase(t *testing.T) *database {
+func newDatabase(t testing.TB) *database {
 	dir, err := os.MkdirTemp("", "outbox-") // The server may run as a user who cannot enter t.TempDir.
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })

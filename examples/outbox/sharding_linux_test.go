@@ -11,8 +11,8 @@ import (
 
 // shardingMain runs the samples of the guide to sharding, after it has added 200 customers.
 const shardingMain = `package main
-import ("context"; "database/sql"; "errors"; "fmt"; "log/slog"; "os"; "time")
-import ("github.com/oarlock/oarlock/node"; "github.com/oarlock/oarlock/node/app"; "github.com/oarlock/oarlock/node/fence")
+import ("context"; "database/sql"; "errors"; "fmt"; "os"; "time")
+import ("github.com/oarlock/oarlock/node"; "github.com/oarlock/oarlock/node/app"; "github.com/oarlock/oarlock/node/fence"; "github.com/oarlock/oarlock/node/sweep")
 import _ "github.com/jackc/pgx/v5/stdlib"
 
 func main() {
@@ -37,7 +37,8 @@ func TestGuide_Sharding(t *testing.T) {
 	t.Parallel()
 	db := newDatabase(t)
 	page, _, _ := strings.Cut(readGuide(t, "sharding.md"), "## Calling the owner")
-	program := buildGuide(t, shardingMain+blocks(page, "go"))
+	// A round of a minute could begin again at any moment. A round of ten years does not.
+	program := buildGuide(t, shardingMain+strings.Replace(blocks(page, "go"), "Every: time.Minute", "Every: 87600 * time.Hour", 1))
 	_, err := db.pool.Exec(t.Context(), blocks(page, "sql")+`
 		ALTER TABLE customers ALTER used SET DEFAULT 7, ADD writes int DEFAULT 0, ADD CHECK (name <> 'customer-0' OR billed = 0);
 		CREATE FUNCTION count_write() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.writes := OLD.writes + 1; RETURN NEW; END';
@@ -62,21 +63,23 @@ func TestGuide_Sharding(t *testing.T) {
 	_, query, _ := strings.Cut(page, `QueryContext(ctx, "`)
 	query, _, _ = strings.Cut(query, `"`)
 	var plan any
-	must(t, db.pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+query, 3).Scan(&plan))
-	if !strings.Contains(fmt.Sprint(plan), "customers_shard_idx") {
+	must(t, db.pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+query, 3, "").Scan(&plan))
+	if !strings.Contains(fmt.Sprint(plan), "customers_shard_name_idx") {
 		t.Errorf("%s: got the plan %v, want the index", query, plan)
 	}
 }
 
-// A shard without customers does not hide a release whose writes fail.
-func TestGuide_ShardingWithoutCustomers(t *testing.T) {
+// Shards without customers do not hide a release whose writes fail.
+func TestGuide_ShardingWithFewCustomers(t *testing.T) {
 	t.Parallel()
 	db := newDatabase(t)
 	page, _, _ := strings.Cut(readGuide(t, "sharding.md"), "## Calling the owner")
-	program := buildGuide(t, strings.Replace(shardingMain, "range 200", "range 0", 1)+blocks(page, "go"))
+	program := buildGuide(t, strings.Replace(shardingMain, "range 200", "range 2", 1)+blocks(page, "go"))
 	_, err := db.pool.Exec(t.Context(), blocks(page, "sql")+"ALTER TABLE customers DROP billed")
 	must(t, err)
 
-	p := startProcess(t, "billing", func(span) {}, "env", "-i", "DATABASE="+db.dsn, program, "--dev", "--http=127.0.0.1:0", "--listen=127.0.0.1:0")
-	await(t, "a callback to fail", func() bool { return strings.Contains(p.log(), "callback of Own failed") }, p)
+	admin := freeAddress(t)
+	p := startProcess(t, "billing", func(span) {}, "env", "-i", "DATABASE="+db.dsn, program, "--dev", "--http=127.0.0.1:0", "--listen="+admin)
+	await(t, "a key to fail", func() bool { return strings.Contains(p.log(), "a loop has failed for a key") }, p)
+	p.awaitAnswer(t, admin+"/metrics", `oarlock_work_working{kind="sweep",name="billing"} 0`)
 }

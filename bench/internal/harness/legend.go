@@ -25,6 +25,8 @@ func terms() []term {
 		{Watch, "a write, until other clients have seen it"},
 		{Routed, "an HTTP request to any process, answered by a random key's task"},
 		{TakeoverTasks, fmt.Sprintf("time from SIGKILL until all %d tasks run again", TaskKeys)},
+		{LoopRate, "keys that a loop visits in a second, if the work for a key is empty"},
+		{TakeoverLoop, "time from SIGKILL until a loop's round continues in all shards"},
 		{Found, "time to bootstrap a new cluster"},
 		{Restart, "time until a restarted member is ready"},
 		{Handover, "time from a graceful shutdown until the work resumes elsewhere"},

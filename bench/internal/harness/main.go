@@ -93,7 +93,7 @@ func parse(args []string) (o options, err error) {
 	f.DurationVar(&o.period, "period", 5*time.Minute, "with -store, scales the three churn runs, which last 12, 12 and 2 periods")
 	f.BoolVar(&o.keep, "keep", false, "keep the directory with the logs of the systems")
 	f.StringVar(&o.profile, "profile", "", "have each member write a CPU profile into this `directory` when it ends in order")
-	only := f.String("run", "", "only what matches this `regexp`: put, put-random, put-new, get, update, lock, handoff, campaign, watch, routed, each with its case, as in 'put owner, 64 clients'; idle, unused, takeover, takeover-tasks, takeover-lock-leader, takeover-silent, handover, restart, held, footprint, fill, churn")
+	only := f.String("run", "", "only what matches this `regexp`: put, put-random, put-new, get, update, lock, handoff, campaign, watch, routed, each with its case, as in 'put owner, 64 clients'; idle, unused, takeover, takeover-tasks, loop, takeover-loop, takeover-lock-leader, takeover-silent, handover, restart, held, footprint, fill, churn")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}

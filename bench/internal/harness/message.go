@@ -16,6 +16,7 @@ const (
 	doHold     = "hold"     // hold Count locks, spread over Shards
 	doTask     = "task"     // run the task Name with Args; see Tasker
 	doRunTasks = "runtasks" // run its share of the task set; see TaskHost
+	doRunLoop  = "runloop"  // run its share of the loop, with Count milliseconds for a key; see LoopHost
 	doShutdown = "shutdown" // hand over, stop and exit
 )
 
@@ -39,7 +40,7 @@ type answer struct {
 	Err         string `json:"err,omitempty"`
 	Unsupported bool   `json:"unsupported,omitempty"` // the system lacks this operation
 	Shards      []int  `json:"shards,omitempty"`
-	Running     int    `json:"running,omitempty"` // tasks
+	Running     int    `json:"running,omitempty"` // tasks, or the keys of a loop
 	Tally       *tally `json:"tally,omitempty"`
 	Usage       *usage `json:"usage,omitempty"`
 

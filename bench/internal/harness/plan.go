@@ -63,7 +63,7 @@ func check() plan {
 				p.loadsAt(Spread, Handoff, 1, 0, 3), p.loadsAt(Spread, Campaign, 1, 0, 1), p.loadsAt(Spread, Watch, 1, 0, 4),
 				[]measure{idle(10 * time.Millisecond), held(30, 10*time.Millisecond), departures(1, killed), departures(1, graceful)},
 				[]measure{churn(1, 1, time.Millisecond).of(ours()), fill(64, 8, 1).of(ours())},
-			)}, p.tasks(spec)}
+			)}, p.tasks(spec), p.loop(spec)}
 		},
 	}
 }
@@ -73,7 +73,7 @@ func overview() plan {
 	p := quick()
 	p.name, p.limit = "overview", 110*time.Second
 	p.batches = func(p plan) []batch {
-		return []batch{p.tasks(defaults()), {name: "work", spec: defaults(), measures: concat(
+		return []batch{p.tasks(defaults()), p.loop(defaults()), {name: "work", spec: defaults(), measures: concat(
 			p.loadsAt(Spread, Put, 16, 64, 1, 64, 512), p.loadsAt(Spread, Lock, 16, 0, 1, 64), p.loadsAt(Spread, Get, 1, 64, 1, 64),
 		)}}
 	}
@@ -95,7 +95,7 @@ func quick() plan {
 					besideEtcd(p.loadsAt(Spread, Campaign, 1, 0, 1), p.loadsAt(Spread, Watch, 1, 0, 4)),
 					[]measure{idle(4 * time.Second), departures(1, killed).of(sessions()), departures(1, graceful).of(sessions())},
 				)},
-				p.tasks(defaults()),
+				p.tasks(defaults()), p.loop(defaults()),
 			}
 		},
 	}
@@ -168,7 +168,7 @@ func full() plan {
 				all = append(all, batch{name: fmt.Sprintf("%d nodes", n), spec: spec, only: []string{"oarlock", "etcd"}, measures: p.loads(Put, []int{1}, []int{64}, 64, 512)})
 			}
 			return append(all,
-				p.tasks(defaults()),
+				p.tasks(defaults()), p.loop(defaults()),
 				batch{name: "held locks", spec: defaults(), rounds: 1, only: ours(), measures: []measure{held(100_000, 10*time.Second)}},
 				batch{name: "takeover, etcd's default TTL", spec: slowest, rounds: 1, only: []string{"etcd"}, measures: []measure{departures(3, killed)}},
 			)

@@ -180,6 +180,8 @@ func (w *worker) obey(ctx context.Context, o order) outcome {
 		return outcome{err: hold(ctx, s, o)}
 	case doRunTasks:
 		return runTaskSet(ctx, s)
+	case doRunLoop:
+		return runLoop(s, o)
 	case doTask:
 		return runTask(ctx, s, o)
 	case doShutdown:

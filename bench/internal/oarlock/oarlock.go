@@ -41,6 +41,7 @@ type server struct {
 	harness.Unsupported
 	*node.Node
 	*taskHost
+	loop loopState
 
 	owning sync.WaitGroup
 	stop   context.CancelFunc

@@ -74,6 +74,8 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 		answer := httptest.NewRecorder()
 		n.Handler().ServeHTTP(answer, httptest.NewRequestWithContext(ctx, http.MethodGet, "/readyz", nil))
 		return protocol.Reply{Number: uint64(answer.Code)}, nil
+	case "loop":
+		return r, runLoop(n, q)
 	case "sync-tasks":
 		return r, syncTasks(ctx, n, q)
 	case "verify", "last-verified", "get-limits":

@@ -1,0 +1,29 @@
+//go:build !release0.1.0 && !release0.2.0 && !release0.3.0 && !release0.4.0 && !release0.5.0 && !release0.6.0 && !release0.7.0 && !release0.8.0 && !release0.9.0
+
+package main
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
+	"github.com/oarlock/oarlock/node/sweep"
+)
+
+// runLoop slowly visits the keys in the request's value, and counts the visits in a record for each key. The
+// next round is due in twelve hours.
+func runLoop(n *node.Node, q protocol.Request) error {
+	const day = 24 * time.Hour
+	later := time.Now().Add(day / 2)
+	l := sweep.Loop{Name: q.Key, Every: day, Offset: later.Sub(later.Truncate(day)), Concurrency: 1}
+	l.Keys = func(context.Context) ([]string, error) { return strings.Fields(q.Value), nil }
+	l.Do = func(ctx context.Context, p sweep.Part, key string) error {
+		time.Sleep(50 * time.Millisecond)
+		_, err := p.Shard().Guarded(p).Add(ctx, key, 1)
+		return err
+	}
+	background(q, func(ctx context.Context) error { return l.Run(ctx, n) })
+	return nil
+}
