@@ -1,0 +1,48 @@
+package admin_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/nodetest"
+	"github.com/oarlock/oarlock/node/sweep"
+)
+
+// The status and the dashboard show a round as running until its bad key is reported, and then as finished.
+func TestStatus_Loops(t *testing.T) {
+	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
+		s := serve(t, c.Node(0), tokens())
+		l := sweep.Loop{Name: "<x-bad>/nightly", Every: 24 * time.Hour, Offset: 2 * time.Hour}
+		l.Keys = func(context.Context) ([]string, error) { return []string{"good", "bad"}, nil }
+		l.Do = func(_ context.Context, _ sweep.Part, key string) error {
+			if key == "bad" {
+				return errors.New("refused")
+			}
+			return nil
+		}
+		go l.Run(t.Context(), c.Node(0)) // Stops with the test.
+		wantLoop := func(want admin.Loop, text string) {
+			t.Helper()
+			if diff := cmp.Diff([]admin.Loop{want}, must(s.Status(t.Context())).Loops); diff != "" {
+				t.Error(diff)
+			}
+			if body := s.want("GET ui/", "", 200, text).body; strings.Contains(body, "<x-bad") {
+				t.Errorf("the page does not escape the name:\n%s", body)
+			}
+		}
+		want := admin.Loop{Name: l.Name, Every: 24 * 3600, Round: time.Date(1999, 12, 31, 2, 0, 0, 0, time.UTC)}
+		time.Sleep(15 * time.Second)
+		wantLoop(want, "round of 1999-12-31 02:00:00 running")
+		time.Sleep(30 * time.Second)
+		want.Finished = want.Round
+		want.Failing = 1
+		wantLoop(want, "1 key failing")
+	})
+}
