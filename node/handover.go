@@ -20,7 +20,7 @@ import (
 // stops in this order:
 //
 //  1. Leave the load balancer.
-//  2. Call HandOver.
+//  2. Call HandOver. It may run while the load balancer notices.
 //  3. Finish the running requests with [net/http.Server.Shutdown].
 //  4. Call [Node.Shutdown].
 //

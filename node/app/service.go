@@ -19,9 +19,9 @@ import (
 
 // ServiceOptions configures [Open]. A nil pointer selects the defaults.
 type ServiceOptions struct {
-	// ShutdownDelay is how long the load balancer needs to notice that /readyz fails. Zero means 5 s, or
-	// no delay without an HTTP server. A negative value means no delay. It may be at most half of
-	// ShutdownTimeout.
+	// ShutdownDelay is how long the load balancer needs to notice that /readyz fails. The node hands its
+	// work over meanwhile. Zero means 5 s, or no delay without an HTTP server. A negative value means no
+	// delay. It may be at most half of ShutdownTimeout.
 	ShutdownDelay time.Duration
 	// ShutdownTimeout limits the whole shutdown. Zero means 25 s, or more if Config.DrainTimeout needs it.
 	// docs/shutdown.md explains how the steps share this time.
@@ -56,7 +56,8 @@ type Service struct {
 //
 // Open does not wait for a cluster, and ctx bounds only the opening. Config.Name defaults to the host
 // name, Config.Logger to slog.Default, and Config.Advertise to the address that leads to the seeds. To find
-// that among several addresses, Open waits until a seed resolves. The errors are those of node.Open.
+// that among several addresses, Open waits until a seed resolves. If DNS lists only healthy processes, answer
+// the health check before calling Open, or set Advertise. The errors are those of node.Open.
 func Open(ctx context.Context, config node.Config, server *http.Server, opts *ServiceOptions) (*Service, error) {
 	opts = cmp.Or(opts, &ServiceOptions{})
 	b, err := opts.budget(config)
