@@ -3,8 +3,9 @@
 // jobs, and a replicated key-value store for configuration. It runs inside the service's own
 // processes, so there is no separate server to operate.
 //
-// Most services begin with two packages that build on this one. [github.com/oarlock/oarlock/node/task]
-// runs a function for each key of a set, on one node at a time.
+// Most services begin with two packages that build on this one.
+// [github.com/oarlock/oarlock/node/sweep.Loop] does recurring work for each key of a list, such as
+// each customer, on one node at a time. For work that is not a list, use [Node.Own].
 // [github.com/oarlock/oarlock/node/app] opens the node from flags, serves HTTP and shuts down in order.
 //
 // Each process opens one [Node]. Nodes discover each other by gossip, form a Raft group for each
@@ -48,7 +49,8 @@
 //
 // # Where to begin
 //
-//   - Sharding work: [Node.Own], [Node.Forward], [Node.WatchOwners]
+//   - Recurring work for each key of a list: [github.com/oarlock/oarlock/node/sweep.Loop]
+//   - Sharding other work: [Node.Own], [Node.Forward], [Node.WatchOwners]
 //   - Distributed locks: [Shard.Lock], [Shard.Semaphore], [Shard.Session] with [Shard.In]
 //   - Stuck locks: [Shard.Locks], [Shard.ForceRelease]
 //   - Leader election: [Shard.Lead], [Shard.Observe]
@@ -59,6 +61,8 @@
 //
 // # Other packages
 //
+//   - [github.com/oarlock/oarlock/node/sweep]: recurring work for each key of a list
+//   - [github.com/oarlock/oarlock/node/task]: a goroutine for each key of a changing set
 //   - [github.com/oarlock/oarlock/node/cron]: scheduled work
 //   - [github.com/oarlock/oarlock/node/pool]: many partitions, balanced over any nodes
 //   - [github.com/oarlock/oarlock/node/call]: typed calls to the owner of a key

@@ -16,7 +16,8 @@ import (
 )
 
 // leaderlessReadyDelay is how long a replica without a leader keeps the node from being ready.
-// After that, there is no leader that the replica could be lagging behind.
+// After that, there is no leader that the replica could be lagging behind. Without the limit, nodes that
+// start in turn would wait for each other forever.
 const leaderlessReadyDelay = 10 * time.Second
 
 // CaughtUp returns nil if the local replica has caught up, or has no leader to catch up with.

@@ -20,6 +20,7 @@ import (
 // joinExisting joins the existing cluster that gossip reports. The boolean result says whether
 // gossip knows of any cluster, reachable or not, in which case this node must not bootstrap one.
 func (b *Bootstrapper) joinExisting(ctx context.Context) (plan *wire.Plan, clusterKnown bool) {
+	// The seeds may lead to two clusters, so the first answer must not decide.
 	if len(b.clusterMembers()) > 0 && !b.awaitSeeds(ctx) {
 		return nil, true
 	}

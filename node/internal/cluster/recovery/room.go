@@ -92,6 +92,8 @@ func (b budget) candidates(v survey, step Step) []candidate {
 		if !step.needsTransferTo(node) {
 			holders = append(holders, candidate{node, size.StateBytes})
 		} else if isMeasured && v.reports[node].HasRoom {
+			// This node first receives a spare copy with its history, and then writes the new state
+			// beside it.
 			receivers = append(receivers, candidate{node, size.SpareBytes + size.StateBytes})
 		}
 	}
