@@ -134,10 +134,8 @@ func (p *plan) relieves(a, b int) bool {
 // then does the work of two.
 func (p *plan) suits(from, s, a, t, b int) bool {
 	evensOwners := func(shard, to int) bool {
-		nodes := p.shards[shard].nodes
-		carriesWork := nodes[0] == from && p.shared(shard, nodes)
 		ownsMore := p.excess(from)-p.excess(to) > p.ownerWeight
-		return carriesWork == ownsMore
+		return (p.shards[shard].nodes[0] == from) == ownsMore
 	}
 	firstEvensOwners := evensOwners(s, a)
 	if firstEvensOwners != evensOwners(t, b) {
@@ -153,7 +151,7 @@ func (p *plan) relief(from int, zones [][]int) (shard, to int) {
 	shard, to = -1, -1
 	for _, s := range p.on[from] {
 		nodes := p.shards[s].nodes
-		if !p.movable(s) {
+		if !p.movable(s) || !p.isLoad(s) {
 			continue
 		}
 		for z, low := range zones {

@@ -13,8 +13,10 @@
 //  4. The shard has replicas on nodes that run Own, the workers, but all of those have been away
 //     for longer than a restart.
 //  5. Two replicas share a zone.
-//  6. The shard has a replica on an idle node, and fewer than two on workers.
+//  6. The shard has a replica on an idle node, and fewer than two on workers. Only the first worker may
+//     be a new node.
 //  7. A node has clearly more replicas than another, and a move would not undo the fix of problem 10.
+//     The system shard does not count if each shard can have only one worker.
 //  8. An idle node comes before a worker.
 //  9. A node is the preferred owner of too many or too few shards, not counting the system shard.
 //  10. Too many shards of one owner have the same successor.

@@ -1,13 +1,15 @@
 package place
 
+import "slices"
+
 // A Node is a node that has replicas or may get some.
 type Node struct {
 	ID, Zone string
 	Weight   int // relative capacity, at least 1
 	State    State
 	// New marks a node that has been Usable only briefly or is likely to go soon. It can replace a
-	// lost replica, but gets no replica that another node could keep, and none beside a single
-	// healthy replica on a lasting disk.
+	// lost replica or become a shard's only worker. It gets no other replica that another node could
+	// keep, and none beside a single healthy replica on a lasting disk.
 	New    bool
 	Young  bool // ephemeral and only just started, whereas all nodes are New for a new planner or cluster
 	Brief  bool // Away only briefly: keeps its replicas, whichever other node leaves
@@ -21,6 +23,11 @@ type Node struct {
 	// OnProbation is like Young, but lasts for the probation in force. That period can cover all nodes
 	// of a new cluster, which only Young then tells apart.
 	OnProbation bool
+	// Recent is like OnProbation, but also marks nodes with lasting disks.
+	Recent bool
+	// WarmingUp marks an Idle node that has restarted lately, and may yet run Own. Replicas are copied
+	// meanwhile to give a shard its first worker, but not for the sake of successors.
+	WarmingUp bool
 }
 
 // State is what may be done with a node's replicas.
@@ -105,6 +112,11 @@ func Next(in Input) []Move {
 	p.orderWorkersFirst()
 	p.spreadFirst()
 	p.orderSuccessors()
+	// The remaining steps copy replicas because some nodes are idle. Among equal nodes that call Own late,
+	// they would do so at each restart of a rollout.
+	if slices.ContainsFunc(p.nodes, func(n node) bool { return n.WarmingUp }) {
+		return p.moves
+	}
 	p.exchangeSuccessors()
 	if !in.OlderPlanners {
 		p.addThirdWorkers()

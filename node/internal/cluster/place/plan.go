@@ -30,6 +30,7 @@ type plan struct {
 	mixed       bool // there are both workers and idle nodes
 	ownerWeight int  // total weight of the nodes among which ownerships are divided
 	ownerships  int  // shards that are divided among those nodes
+	soleWorkers bool // see hasSoleWorkers
 
 	pairs     map[pair]int // user shards whose only workers are the pair
 	pairLimit int          // see limitPairs; 0 if there is no limit
@@ -39,7 +40,7 @@ type node struct {
 	Node
 	zone  int
 	hash  uint64
-	load  int  // replicas
+	load  int  // replicas; see isLoad
 	first int  // shards of which it is the preferred owner
 	late  bool // a stand-in for a slow node, which counts as gone for one shard
 }
@@ -75,6 +76,7 @@ func newPlan(in Input) *plan {
 	})
 	p.system = p.systemGoal()
 	p.findWorkers()
+	p.soleWorkers = p.hasSoleWorkers()
 	p.limitPairs()
 	total := 0
 	for _, s := range in.Shards {
@@ -203,12 +205,19 @@ func (p *plan) count(s int, nodes []int, by int) {
 		p.pairs[p.pairOf(nodes)] += by
 	}
 	for i, n := range nodes {
-		p.nodes[n].load += by
+		if p.isLoad(s) {
+			p.nodes[n].load += by
+		}
 		if i == 0 && shared {
 			p.nodes[n].first += by
 		}
 	}
 }
+
+// isLoad reports whether the replicas of shard s count as load. If each shard has only one worker, the
+// balance of load also divides the work. The system shard runs no work, so it must not count then: a worker
+// with that shard alone would look almost as busy as a worker with two user shards.
+func (p *plan) isLoad(s int) bool { return s > 0 || !p.soleWorkers }
 
 // move gives shard s a new layout.
 func (p *plan) move(s int, nodes []int, why string) {

@@ -50,6 +50,9 @@ func (p *plan) ranking(s int, nodes []int) func(n int) rank {
 			r.majority = r.inZone >= goal/2
 			r.unfit = x.Unfit && !r.majority
 		}
+		// A new planner takes every node for New during its first 30 s. The second and third doubts tell
+		// the nodes apart even then, and keep two processes of one rollout from forming a majority. An unfit
+		// node shares each doubt, so that it never outranks a fit node that is merely new.
 		if x.New || x.Unfit && !r.unfit {
 			r.doubts++
 		}

@@ -26,6 +26,23 @@ func (p *plan) findWorkers() {
 	}
 }
 
+// hasSoleWorkers reports whether no shard can have a second worker. Either shards have one replica, or all
+// workers share a zone, and there is a zone for each replica. The answer must not depend on p.mixed alone,
+// because the load would then change, and replicas would move, whenever one of several equal nodes is idle.
+func (p *plan) hasSoleWorkers() bool {
+	zones := map[int]bool{}
+	workingZones := map[int]bool{}
+	for _, n := range p.nodes {
+		if !n.lost() {
+			zones[n.zone] = true
+		}
+		if n.works() {
+			workingZones[n.zone] = true
+		}
+	}
+	return p.wanted(1) == 1 || len(workingZones) == 1 && len(zones) >= p.wanted(1)
+}
+
 // provenWorker reports whether n is a worker that is neither new nor unfit.
 func (n *node) provenWorker() bool { return !n.Idle && !n.New && !n.Unfit }
 
@@ -83,40 +100,58 @@ func (p *plan) spreadToWorkers() {
 	}
 }
 
-// addWorker moves a replica of shard s from an idle node to a worker, if possible. A new node may yet become
-// a worker, so it keeps its replicas.
+// addWorker moves a replica of shard s from an idle node to a worker, if possible. A node that is new
+// or warming up may yet become a worker, so it keeps its replica unless the shard's work has stopped.
 func (p *plan) addWorker(s int) {
-	staysIdle := func(n int) bool { return p.nodes[n].Idle && !p.nodes[n].New }
-	if from, to := p.workerFor(s, staysIdle); to >= 0 {
+	hasWorker := p.workers(p.shards[s].nodes) > 0
+	mayGive := func(n int) bool {
+		mayYetWork := p.nodes[n].New || p.nodes[n].WarmingUp
+		return p.nodes[n].Idle && !(hasWorker && mayYetWork)
+	}
+	if from, to := p.workerFor(s, mayGive); to >= 0 {
 		why := fmt.Sprintf("balance: from node %s, which runs no Own, to %s", p.nodes[from].ID, p.nodes[to].ID)
 		p.move(s, p.lead(s, append(without(p.shards[s].nodes, from), to)), why)
 	}
 }
 
 // workerFor returns the least loaded worker that can take a replica of shard s from a node that may give
-// one, and the fullest such node. Both are -1 if there is none. An unfit worker is the last resort of a
-// shard without any worker.
+// one, and the fullest such node. Both are -1 if there is none. A new or unfit worker is the last resort
+// of a shard without any worker, whose work would otherwise stop for the whole probation.
 func (p *plan) workerFor(s int, mayGive func(n int) bool) (from, to int) {
 	from, to = -1, -1
 	nodes := p.shards[s].nodes
 	hasWorker := p.workers(nodes) > 0
 	for n, x := range p.nodes {
-		unsuited := x.New || x.Unfit && hasWorker
+		unsuited := hasWorker && (x.New || x.Unfit)
 		if x.Idle || unsuited {
 			continue
 		}
 		accepts := p.free(nodes, n) && !p.isSlow(s, n)
-		if !accepts || to >= 0 && cmp.Or(falseFirst(x.Unfit, p.nodes[to].Unfit), p.byLoad(n, to)) >= 0 {
+		if !accepts || to >= 0 && p.byMerit(n, to) >= 0 {
 			continue
 		}
 		for _, old := range nodes {
-			gives := mayGive(old) && p.keepsZones(nodes, old, x.zone)
+			gives := mayGive(old) && p.keepsZones(nodes, old, x.zone) && !p.risksQuorum(s, old, n)
 			if gives && (to != n || p.byLoad(old, from) > 0) {
 				from, to = old, n
 			}
 		}
 	}
 	return from, to
+}
+
+// byMerit orders workers for a new replica: past their probation, then fit, then least loaded.
+func (p *plan) byMerit(a, b int) int {
+	x, y := &p.nodes[a], &p.nodes[b]
+	return cmp.Or(falseFirst(x.Recent, y.Recent), falseFirst(x.Unfit, y.Unfit), p.byLoad(a, b))
+}
+
+// risksQuorum reports whether a move would give shard s a second replica on probation, or put its only
+// lasting copy on probation. The processes of a failing rollout disappear together, and take their disks along.
+func (p *plan) risksQuorum(s, from, to int) bool {
+	onProbation := func(n int) bool { return n != from && p.nodes[n].Recent }
+	addsOne := p.nodes[to].New && onProbation(to) // A preview clears New to show the moves that only wait.
+	return addsOne && (p.lone(s) || slices.ContainsFunc(p.shards[s].nodes, onProbation))
 }
 
 // orderWorkersFirst puts each shard's workers before its idle nodes. The order also decides which

@@ -247,3 +247,103 @@ func TestNext_AbsentStandIn(t *testing.T) {
 		})
 	}
 }
+
+// Workers that can share no shard get equal shares of the work, in whichever order the nodes have joined.
+func TestNext_SoleWorkersShare(t *testing.T) {
+	r := rand.New(rand.NewPCG(7, 8))
+	// Each letter is a node and names its zone. A capital letter is a worker.
+	for zones, replicas := range map[string]int{"AAbc": 3, "AAAbc": 3, "AAbbc": 3, "AAabc": 3, "AAAa": 1, "AABBCC": 1} {
+		for i := range 200 {
+			var all []Node
+			for _, zone := range zones {
+				all = append(all, Node{ID: fmt.Sprint(r.Uint32()), Zone: string(unicode.ToLower(zone)), Weight: 1, Idle: unicode.IsLower(zone)})
+			}
+			r.Shuffle(len(all), func(a, b int) { all[a], all[b] = all[b], all[a] })
+			c := &cluster{Input{Replicas: replicas, Moves: 4, Together: 4, Shards: make([]Shard, 3+i%15)}}
+			for s := range c.Shards {
+				for k := range replicas {
+					c.Shards[s].Nodes = append(c.Shards[s].Nodes, all[(s+k)%3].ID)
+				}
+			}
+			for size := 3; size <= len(all); size++ {
+				c.Nodes = all[:size]
+				c.settle(t)
+			}
+			if got := c.split(); slices.Max(got)-slices.Min(got) > 1 {
+				t.Fatalf("%s with %d replicas: got the split %v, want it even", zones, replicas, got)
+			}
+		}
+	}
+}
+
+// split returns the number of user shards that prefer each worker.
+func (c *cluster) split() (counts []int) {
+	owned := map[string]int{}
+	for _, s := range c.Shards[1:] {
+		owned[s.Nodes[0]]++
+	}
+	for _, n := range c.Nodes {
+		if !n.Idle {
+			counts = append(counts, owned[n.ID])
+		}
+	}
+	return counts
+}
+
+// While one or two of several equal nodes warm up, and afterwards, no replica is copied.
+func TestNext_WarmingUp(t *testing.T) {
+	for _, zones := range []int{1, 2, 3} {
+		for nodes := 4; nodes <= 9; nodes++ {
+			for shards := 2; shards <= 24; shards++ {
+				c := newCluster(nodes, zones, shards+1)
+				c.Together = 4
+				c.settle(t)
+				for step := range 2 * nodes {
+					for i := range c.Nodes {
+						c.Nodes[i].WarmingUp = i == step/2 || i == (step+1)/2
+						c.Nodes[i].Idle = c.Nodes[i].WarmingUp
+					}
+					if w := c.settle(t); w.replicas > 0 {
+						t.Fatalf("%d nodes, %d zones, %d shards, step %d: got %d copies, want none", nodes, zones, shards, step, w.replicas)
+					}
+				}
+			}
+		}
+	}
+}
+
+// A shard without any worker takes a new worker, unless a failing rollout could then stop the shard.
+func TestNext_NewWorker(t *testing.T) {
+	for name, tt := range map[string]struct {
+		nodes, layout string
+		recent        []string
+		want          string // the preferred owner after a move
+	}{
+		"OldWebNodes":        {"a b c w!new", "a,b,c", []string{"w"}, "w"},
+		"NewPlanner":         {"a!new b!new c!new w!new", "a,b,c", []string{"w"}, "w"},
+		"ReplacesNewWebNode": {"a b!new c w!new", "a,b,c", []string{"b", "w"}, "w"},
+		"TwoOnProbation":     {"a!new b!new c w!new", "a,b,c", []string{"a", "b", "w"}, ""},
+		"OldWorkerFirst":     {"a b c w*9!new wo", "a,b,c", []string{"w"}, "wo"},
+		"SecondWorker":       {"a b wo w!new", "wo,a,b", []string{"w"}, ""},
+		"OnlyLastingCopy":    {"a b c w!new", "a", []string{"w"}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			in := Input{Moves: 9, Nodes: nodes(t, tt.nodes), Shards: shards(tt.layout + "!busy " + tt.layout)}
+			in.Replicas = len(in.Shards[1].Nodes)
+			for i, n := range in.Nodes {
+				in.Nodes[i].Idle = !strings.HasPrefix(n.ID, "w")
+				in.Nodes[i].Recent = slices.Contains(tt.recent, n.ID)
+			}
+			got := ""
+			for _, m := range Next(in) {
+				got = m.Nodes[0]
+				if slices.Contains(m.Nodes, "b") && slices.Contains(tt.recent, "b") {
+					t.Errorf("got the layout %v, want only one replica on probation", m.Nodes)
+				}
+			}
+			if got != tt.want {
+				t.Errorf("got the preferred owner %q, want %q", got, tt.want)
+			}
+		})
+	}
+}

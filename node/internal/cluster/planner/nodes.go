@@ -41,10 +41,11 @@ func (p *Planner) knownNodes(m *topology.Map, used, votes map[string]bool, proba
 			state = place.Leaving
 		}
 		stays := alive[x.ID] && !x.Leaves // Unlike peer.Staying, this includes a suspect.
-		youngerThan := func(limit time.Duration) bool { return x.Ephemeral && stays && (x.Shaky || p.age(x.ID) < limit) }
+		youngerThan := func(limit time.Duration) bool { return stays && (x.Shaky || p.age(x.ID) < limit) }
+		recent := youngerThan(probation)
 		all[x.ID] = place.Node{
 			ID: x.ID, Zone: x.Zone, Weight: max(int(x.Weight), 1), State: state,
-			New: x.Shaky, Young: youngerThan(peer.Probation), OnProbation: youngerThan(probation),
+			New: x.Shaky, Young: x.Ephemeral && youngerThan(peer.Probation), OnProbation: x.Ephemeral && recent, Recent: recent,
 			Ephemeral: x.Ephemeral, Unfit: fitness.UnfitForShards(x), NoRoom: x.Low,
 		}
 	}
@@ -89,6 +90,7 @@ func (p *Planner) nodes(ctx context.Context, m *topology.Map, shards []place.Sha
 		switch {
 		case seen && now-since >= peer.Proven:
 			if x.State == place.Away {
+				// aliveSince begins with this planner, so every node is New during a planner's first 30 s.
 				x.State, x.New = place.Usable, x.New || now-since < minUptimeForRebalance || p.age(id) < probation
 			}
 			if m.Away[id] {
@@ -155,6 +157,7 @@ func (p *Planner) markAway(ctx context.Context, id string, before time.Duration,
 	}
 	return p.store.Write(ctx, p.o.Token(),
 		topology.Change{Key: topology.AwayPrefix + id, Value: []byte(before.String())},
+		// While this record lasts, the absence may be a restart, so not even a shard's only worker is replaced.
 		topology.Change{Key: topology.BriefPrefix + id, TTL: minUptimeForRebalance},
 		topology.Change{Key: topology.WaitPrefix + id, TTL: wait},
 	)

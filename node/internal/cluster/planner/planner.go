@@ -164,6 +164,7 @@ func (p *Planner) survey(ctx context.Context) (in place.Input, m *topology.Map, 
 		return !member.KeepsSuccessors
 	})
 	p.workers.markIdle(in, p.peers.Gossip.Member, p.age, p.rt.Clock.Now())
+	p.markWarmingUp(in.Nodes)
 	gone := maps.Clone(m.Removed)
 	for _, x := range in.Nodes {
 		gone[x.ID] = gone[x.ID] || x.State == place.Gone

@@ -40,7 +40,7 @@ func (p *Planner) decide(in place.Input, m *topology.Map, reports []*wire.Identi
 		}
 	}
 	moves := place.Rescue(urgent, stops)
-	if len(moves) > 0 {
+	if len(moves) > 0 { // Ordinary moves would lock shards and use bandwidth that the stopping nodes need.
 		return moves
 	}
 	in.Nodes = slices.Clone(in.Nodes)

@@ -43,6 +43,16 @@ func (h workerHistory) markIdle(in place.Input, member func(id string) (membersh
 	}
 }
 
+// markWarmingUp marks the idle nodes that have restarted within ReplaceAfter. Many programs fill a cache before
+// they call Own, which can take longer than workerGrace. ReplaceAfter is how long the operator allows a restart
+// to take. A first start does not count, because a new cluster should reach its final layout at once.
+func (p *Planner) markWarmingUp(nodes []place.Node) {
+	for i, x := range nodes {
+		m, _ := p.peers.Gossip.Member(x.ID)
+		nodes[i].WarmingUp = x.Idle && m.Incarnation > 1 && p.age(x.ID) < p.rt.Config.ReplaceAfter
+	}
+}
+
 // restoreWorkers appends a move that cancels the replacement of a shard's only worker, if that worker has
 // returned before the new replica has caught up. Only a replica in the layout is given the ownership, so
 // the work would otherwise wait for the copy. It skips shards that already have a move.
