@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/shard"
 )
 
@@ -35,8 +36,9 @@ func (reg *Registry) programCalls() []*worker {
 
 func (reg *Registry) isLongAgo(t time.Duration) bool { return reg.rt.Clock.Fast()-t >= patience }
 
-// belongsToProgram is false for the calls that task sets and entities make.
-func (w *worker) belongsToProgram() bool { return w.set != nil }
+// belongsToProgram is false for the calls that task sets, entities and the etcd API make. The context decides,
+// because a call may do the program's work although its runs count for no set.
+func (w *worker) belongsToProgram() bool { return !base.IsBackground(w.ctx) }
 
 // hasStarted reports whether fn runs under o, or has finished under o.
 func (w *worker) hasStarted(o *shard.Ownership) bool {

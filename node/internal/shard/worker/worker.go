@@ -24,7 +24,8 @@ type Callback func(context.Context, *shard.Ownership) error
 // Run runs fn for each user shard that this node owns, for up to limit shards at a time if limit is
 // positive. It returns the cause once ctx or the node has ended and all callbacks have returned.
 // shards returns the user shards, or nothing while the node belongs to no cluster. The runs count
-// for set, which is nil for the library's own calls. The name is for reports, and may be empty.
+// for set, which may be nil. The library's own calls have the mark of base.InBackground on ctx.
+// The name is for reports, and may be empty.
 func (reg *Registry) Run(ctx context.Context, name string, set *work.Set, limit int, shards func() []*shard.Local, fn Callback) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
