@@ -169,7 +169,7 @@ func (n *Node) Health(ctx context.Context) (Health, error) {
 		h.Verdict = VerdictDegraded
 	}
 	h.judgeWork(n.net.fitness.Work.FailingEverywhere(ctx))
-	h.Warnings = slices.Concat(h.Warnings, h.unattendedWarnings(workers), n.surplusWarnings(h.Shards[1:], workers), n.memberWarnings(ctx))
+	h.Warnings = slices.Concat(h.Warnings, n.unattendedWarnings(&h, workers), n.surplusWarnings(h.Shards[1:], workers), n.memberWarnings(ctx))
 	for _, foreign := range cl.Foreign() {
 		h.Warnings = append(h.Warnings, "gossip sees a node of another cluster: "+foreign)
 	}

@@ -29,11 +29,11 @@ func (m MemberHealth) mayOwn() bool { return !m.NoReplicas && !m.Draining && !m.
 
 // unattendedWarnings names the shards for which no callback of Own runs. Shards with the same cause share
 // a warning.
-func (h *Health) unattendedWarnings(workers []MemberHealth) (all []string) {
+func (n *Node) unattendedWarnings(h *Health, workers []MemberHealth) (all []string) {
 	shards := map[string][]string{} // by cause
 	for _, s := range h.Shards {
 		if s.Unattended {
-			cause := whyUnattended(s, workers)
+			cause := n.whyUnattended(s, workers)
 			shards[cause] = append(shards[cause], strconv.Itoa(s.Shard))
 		}
 	}
@@ -49,12 +49,15 @@ func (h *Health) unattendedWarnings(workers []MemberHealth) (all []string) {
 }
 
 // whyUnattended returns the cause and its cure.
-func whyUnattended(s ShardHealth, workers []MemberHealth) string {
+func (n *Node) whyUnattended(s ShardHealth, workers []MemberHealth) string {
+	owner, _ := n.peers.Gossip.Member(s.Owner)
 	switch {
 	case slices.ContainsFunc(workers, func(m MemberHealth) bool { return m.ID == s.Owner }):
 		return "their owners have no free slot: raise OwnOptions.Max, add workers, or fix a callback that does not return"
 	case !slices.ContainsFunc(workers, MemberHealth.mayOwn):
 		return "only nodes that drain or have NoReplicas call Own: call Own on nodes with replicas, or use a pool"
+	case owner.Runs: // Placement takes the owner for a worker, so the shard will not move by itself.
+		return "their owners do not call Own, but attract shards with a call handler, a task set, entities or the etcd API: call Own on those nodes too, or run that work only on nodes that call Own"
 	}
 	return "their owners do not call Own: call Own on more nodes with replicas, and check that the workers are fit and have disk space"
 }

@@ -128,6 +128,38 @@ func TestNode_Health_OwnerDoesNotCallOwn(t *testing.T) {
 	})
 }
 
+// Call handlers and task sets attract shards as Own does. The warning names them, and does not blame the workers.
+func TestNode_Health_OtherWorkAttractsShards(t *testing.T) {
+	for feature, use := range map[string]func(*testing.T, *node.Node){
+		"call handler": func(t *testing.T, n *node.Node) {
+			_, err := call.Method[string, string]{Name: "echo"}.Handle(n, func(_ context.Context, _, s string) (string, error) { return s, nil })
+			harness.WantErr(t, "handle calls", err, nil)
+		},
+		"task set": func(t *testing.T, n *node.Node) {
+			set, err := task.Open[int](t.Context(), n, "set", nil)
+			harness.WantErr(t, "open the set", err, nil)
+			go set.Run(t.Context(), func(context.Context, *task.Task[int]) error { return nil }) // Stops with the test.
+		},
+	} {
+		t.Run(feature, func(t *testing.T) {
+			harness.Run(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
+				for _, n := range c.Nodes() {
+					use(t, n)
+				}
+				counter := harness.NewOwnCounter()
+				for i := range 2 {
+					defer counter.Own(t, c, i, 0)()
+				}
+				time.Sleep(70 * time.Second)
+				_, got := workWarnings(t, c.Node(0))
+				if len(got) != 1 || !strings.Contains(got[0], feature) || strings.Contains(got[0], "disk") {
+					t.Errorf("got the warnings %q, want one that names a %s and no disk", got, feature)
+				}
+			})
+		})
+	}
+}
+
 // Two workers more than shards are reported. One spare worker, one shard and nodes that cannot own are not.
 func TestNode_Health_SurplusWorkers(t *testing.T) {
 	for name, tc := range map[string]struct {
