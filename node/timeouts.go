@@ -12,7 +12,9 @@ import (
 // at zero rise while most nodes are slow, and return to their defaults about a minute after a short
 // event, or within ten minutes after one that kept returning.
 type Failover struct {
-	// Time estimates the longest time from the crash of a shard's owner until it has a successor.
+	// Time estimates how long a shard has no owner after the owner's process has crashed. It is not a
+	// bound. A failover takes longer if the owner's machine falls silent, or if the election needs a
+	// voter that is much farther away than the others.
 	Time time.Duration `json:"time"`
 	// Cause is empty while the cluster is calm. Otherwise it is "busy", "pauses", "slow_disk" or
 	// "network". Later releases may add more.

@@ -79,7 +79,7 @@ func (s *stream) status(st admin.Status) {
 			s.line("Replicas: %v for each shard; the column REPLICAS includes the system shard", st.Replicas)
 		}
 		if st.Failover > 0 && st.FailureTolerance > 0 {
-			s.line("Failover: within %v%v after a process crashes", st.Failover.Duration(), failoverNote(st.FailoverCause))
+			s.line("Failover: typically %v%v after a process crashes", st.Failover.Duration(), failoverNote(st.FailoverCause))
 		}
 		if !st.LastVerified.IsZero() {
 			s.line("Verified: %v", date(st.LastVerified))

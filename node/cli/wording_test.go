@@ -38,8 +38,8 @@ func TestOutput_PlainWords(t *testing.T) {
 		answer         any
 		want           string
 	}{
-		{"status", "status", calm, `within 2s after a process crashes`},
-		{"status", "status", slow, `within 2s \(longer than usual because of slow disks\) after`},
+		{"status", "status", calm, `typically 2s after a process crashes`},
+		{"status", "status", slow, `typically 2s \(longer than usual because of slow disks\) after`},
 		{"status", "status", calm, ` 16 +17 +owns the system shard`},
 		{"members", "members", admin.Page[admin.Member]{Items: members}, ` 16 +17 .* owns the system shard`},
 		{"locks list", "locks", locks, ` 3 on nodes 1, 2\n`},

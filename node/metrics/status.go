@@ -74,7 +74,7 @@ func statusFamilies() []statusFamily {
 		single(gauge("oarlock_jobs_held", "1 while jobs are held after a restore or a recovery."), func(v local) float64 { return oneIf(v.JobsHeld) }),
 		single(gauge("oarlock_format_version", "The cluster's format version."), func(v local) uint32 { return v.FormatInUse }),
 
-		{gauge("oarlock_failover_seconds", "Estimated longest failover of a shard under the current conditions.", "cause"), func(v local, emit emitFunc) {
+		{gauge("oarlock_failover_seconds", "Estimated failover time of a shard under the current conditions.", "cause"), func(v local, emit emitFunc) {
 			emit(v.Failover.Time.Seconds(), cmp.Or(v.Failover.Cause, "calm"))
 		}},
 		single(gauge("oarlock_session_ttl_seconds", "Current TTL of this node's sessions."), func(v local) float64 { return v.Failover.SessionTTL.Seconds() }),

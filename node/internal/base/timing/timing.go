@@ -34,7 +34,7 @@ type Conditions struct {
 type Timings struct {
 	Timeouts
 
-	// Failover estimates the longest time from the crash of an owner to the next ownership.
+	// Failover estimates the usual time from the crash of an owner to the next ownership.
 	Failover time.Duration
 	// Shared is the longest delay that this node shares with others.
 	Shared Delay
@@ -108,7 +108,9 @@ func For(floor, ceiling Timeouts, c Conditions) Timings {
 	// The leader poll ends as dragonboat's random timers begin to fire, which often split a slow vote.
 	t.Silence = max(floor.Election, t.Election*11/10-t.LeaderPoll)
 	t.Campaign = min(t.Election/4+2*quorum, t.Election)
-	// A leader poll, an election and a claim take up to eight round trips or syncs.
+	// The old owner may work until its lease has expired, and the replicas need a moment to notice the crash.
+	// A leader poll, an election and a claim take up to eight round trips or syncs. The sum is no bound,
+	// because the delay of a distant minority is not part of the quorum's delay.
 	t.Failover = t.Lease + t.Election/10 + 8*quorum
 	t.Traffic = t.traffic(max(c.Slowdown, 1))
 	return t
