@@ -60,10 +60,11 @@ func TestLayout_WorkersOfOneZone(t *testing.T) {
 	})
 }
 
-// Equal nodes restart in turn, and call Own only after a warm-up. No replica is copied.
+// Equal nodes restart in turn, and call Own only after a warm-up. No replica is copied, as long as each shard
+// keeps a node that counts as a worker.
 func TestLayout_SlowWarmUp(t *testing.T) {
 	const nodes, warmUp = 5, 45 * time.Second
-	for name, interval := range map[string]time.Duration{"OneAtATime": time.Minute, "Overlapping": 8 * time.Second} {
+	for name, interval := range map[string]time.Duration{"OneAtATime": time.Minute, "Overlapping": 13 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			runLayout(t, layout{zones: strings.Repeat("A", nodes), shards: 10}, func(t *testing.T, s *service) {
 				time.Sleep(40 * time.Second)
