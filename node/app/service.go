@@ -67,6 +67,9 @@ func Open(ctx context.Context, config node.Config, server *http.Server, opts *Se
 	if config.Logger == nil {
 		config.Logger = node.SlogLogger(slog.Default())
 	}
+	if opts.flags != nil { // Otherwise the program has its own settings.
+		opts.flags.values.WarnOfUnknownVariables(config.Logger)
+	}
 	i, err := service.Open(ctx, config, service.Options{
 		Admin: opts.Admin, Metrics: prometheus.DefaultGatherer, ShutdownTimeout: b.total,
 	})

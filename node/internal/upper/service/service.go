@@ -37,6 +37,7 @@ func (s *Service) Run(ctx context.Context) error {
 	if err := o.Check(); err != nil {
 		return o.Fatal(err)
 	}
+	o.WarnOfUnknownVariables(s.Config.Logger)
 	// A mistake in the HTTP settings must show before the node joins a cluster.
 	web, err := s.listenAdmin()
 	if err != nil {

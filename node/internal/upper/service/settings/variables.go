@@ -4,7 +4,11 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/spf13/pflag"
 
 	"github.com/oarlock/oarlock/node/internal/base"
 )
@@ -23,6 +27,27 @@ func ListVariable(setting string) string {
 		return raw
 	}
 	return Variable(setting)
+}
+
+// WarnOfUnknownVariables logs the names of the environment variables that look like settings but set
+// nothing. It never logs a value, because a misspelled variable may hold a secret.
+func (j *Join) WarnOfUnknownVariables(log hclog.Logger) {
+	// These variables have no flag. Commands read them, or set them for a script.
+	known := []string{"secret", "token", "url", "ca-file", "cert-file", "key-file", "fencing-token", "attempt", "holds"}
+	j.Set.VisitAll(func(f *pflag.Flag) { known = append(known, f.Name) })
+	// Kubernetes sets these variables for each service whose name begins with oarlock.
+	serviceLink := regexp.MustCompile(`^\w+_(SERVICE_(HOST|PORT\w*)=|PORT_\d+_(TCP|UDP|SCTP)\w*=|PORT=(tcp|udp|sctp)://)`)
+	var unknown []string
+	for _, variable := range os.Environ() {
+		name, _, _ := strings.Cut(variable, "=")
+		isKnown := slices.ContainsFunc(known, func(setting string) bool { return variableOf(setting) == name })
+		if strings.HasPrefix(strings.ToUpper(name), variableOf("")) && !isKnown && !serviceLink.MatchString(variable) {
+			unknown = append(unknown, name)
+		}
+	}
+	if len(unknown) > 0 {
+		log.Warn("environment variables are ignored, because this program has no such settings: see --help", "names", strings.Join(unknown, ","))
+	}
 }
 
 // SplitList splits text at commas, and unquotes the elements. An element, or its part after =, can
