@@ -47,7 +47,7 @@ func (n *Node) ownWarnings() (all []string) {
 	for kind, texts := range byKind {
 		all = append(all, firstWarnings(texts, fmt.Sprintf("warnings about failing work of the kind %q", kind))...)
 	}
-	all = append(all, firstWarnings(slices.Compact(n.rt.Failures.Warnings()), "warnings about task sets, locks or Live values")...)
+	all = append(all, firstWarnings(slices.Compact(n.rt.Failures.Warnings()), "warnings about work, locks or Live values")...)
 	if n.rt.Refusals.Recent() {
 		all = append(all, "calls are refused because of overload: reduce the load, or spread it over more keys or nodes")
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/upper/loops"
 	"github.com/oarlock/oarlock/node/pool"
@@ -102,10 +103,12 @@ func (l Loop) run(ctx context.Context, n *node.Node, wallClock func() time.Time)
 	defer stop()
 	ctx = work.WithVerdicts(ctx)
 	if l.Pool != nil {
-		return l.Pool.Serve(ctx, func(ctx context.Context, p *pool.Partition) error {
+		err := l.Pool.Serve(ctx, func(ctx context.Context, p *pool.Partition) error {
 			id := loops.ID{Loop: l.Name, Pool: l.Pool.Name(), Size: p.Of(), Index: p.Index()}
 			return newRun(w, Part{held: p, index: p.Index()}, id).run(ctx)
 		})
+		// Unlike that of Own, the warning of Serve does not name the loop.
+		return bridge.WorkEnded(ctx, n, fmt.Sprintf("loop %q", l.Name), err)
 	}
 	return n.Own(ctx, &node.OwnOptions{Name: l.Name}, func(ctx context.Context, o node.Ownership) error {
 		id := loops.ID{Loop: l.Name, Size: len(slices.Collect(n.Shards())), Index: o.Shard().ID() - 1}

@@ -21,6 +21,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 	"github.com/oarlock/oarlock/node/pool"
+	"github.com/oarlock/oarlock/node/sweep"
 	"github.com/oarlock/oarlock/node/task"
 )
 
@@ -56,7 +57,7 @@ func TestWarnings_CorrectService(t *testing.T) {
 		if text := log.String(); text != "" {
 			t.Errorf("got warnings in the log, want none:\n%s", text)
 		}
-		for _, kind := range []string{"own", "pool", "task", "per-key", "prepare", "lead", "job", "job in own", "job in task", "cron", "sync", "alarm", "message", "check"} {
+		for _, kind := range []string{"own", "pool", "task", "per-key", "prepare", "lead", "job", "job in own", "job in task", "cron", "sync", "alarm", "message", "check", "loop", "pool loop"} {
 			if _, ok := service.ran.Load(kind); !ok {
 				t.Errorf("no work of the kind %q has run", kind)
 			}
@@ -122,10 +123,26 @@ func (s *correctService) start(t *testing.T, n *node.Node) {
 		t.Fatal(err)
 	}
 	go p.Own(ctx, nil, func(ctx context.Context, _ *pool.Partition) error { return s.follow(ctx, n, "pool") })
+	s.startLoop(t, n, "loop", nil)
+	s.startLoop(t, n, "pool loop", p)
 	s.startTasks(t, n, "task", nil)
 	prepare := func(ctx context.Context, _ string) error { return s.work(ctx, "prepare", time.Second) }
 	s.startTasks(t, n, "per-key", &task.Options{PerKey: true, Prepare: prepare})
 	s.startEntities(t, n)
+}
+
+func (s *correctService) startLoop(t *testing.T, n *node.Node, kind string, p *pool.Pool) {
+	go sweep.Loop{
+		Name: kind, Every: 5 * time.Second, Pool: p,
+		Keys: func(context.Context) ([]string, error) { return []string{"a", "b", "c", "d", "e", "f"}, nil },
+		Do: func(ctx context.Context, part sweep.Part, key string) error {
+			if err := s.work(ctx, kind, 4*time.Second); err != nil {
+				return err
+			}
+			_, err := part.Shard().Guarded(part).Put(ctx, kind+key, nil, nil)
+			return err
+		},
+	}.Run(t.Context(), n)
 }
 
 func (s *correctService) startTasks(t *testing.T, n *node.Node, kind string, o *task.Options) {
