@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/shard"
 )
 
@@ -38,7 +37,7 @@ func (reg *Registry) isLongAgo(t time.Duration) bool { return reg.rt.Clock.Fast(
 
 // belongsToProgram is false for the calls that task sets, entities and the etcd API make. The context decides,
 // because a call may do the program's work although its runs count for no set.
-func (w *worker) belongsToProgram() bool { return !base.IsBackground(w.ctx) }
+func (w *worker) belongsToProgram() bool { return w.foreground }
 
 // hasStarted reports whether fn runs under o, or has finished under o.
 func (w *worker) hasStarted(o *shard.Ownership) bool {

@@ -34,6 +34,8 @@ func (reg *Registry) Run(ctx context.Context, name string, set *work.Set, limit 
 		running:  map[*shard.Local]*shard.Ownership{},
 		waiting:  map[*shard.Local]bool{},
 		finished: map[*shard.Local]fsm.Token{},
+
+		foreground: !base.IsBackground(ctx),
 	}
 	reg.register(w) // From here on Gained reports new ownerships, so none is missed.
 	for _, local := range shards() {
@@ -63,6 +65,8 @@ type worker struct {
 	set   *work.Set
 	began time.Duration // since boot
 	max   int           // most shards at a time; 0 means no limit
+
+	foreground bool // see belongsToProgram
 
 	mu       sync.Mutex // guards the fields below
 	closed   bool
