@@ -182,6 +182,7 @@ func (r *run) testOtherKey(ctx context.Context, key string) bool {
 	}
 	if r.pending.overflows() { // The keys are bad, and must not hold up the others.
 		r.pos.Skipped += int64(r.pending.drop(isHopeless))
+		r.noteChange()
 		r.noteProgress()
 	} else if r.isStalled() { // A long series of bad keys should cause only a few tests.
 		r.tolerance *= 2

@@ -3,6 +3,7 @@ package sweep
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
@@ -18,56 +19,81 @@ const (
 	saveTimeout = 2 * time.Second
 )
 
-// load reads the position. After a doubling, a partition continues from the position of its ancestor, whose
-// record is in the same shard.
-func (r *run) load(ctx context.Context) error {
-	id := r.id
-	record, err := r.part.Shard().Get(ctx, id.Key())
-	for errors.Is(err, node.ErrNotFound) && r.hasParent(id) {
-		id = id.Parent()
-		record, err = r.part.Shard().Get(ctx, id.Key())
-	}
-	if errors.Is(err, node.ErrNotFound) {
-		return nil
-	} else if err != nil {
+// load continues from the stored position.
+func (r *run) load(ctx context.Context) (err error) {
+	if err := r.splitAncestors(ctx, r.id); err != nil {
 		return err
 	}
-	if err := r.pos.UnmarshalVT(record.Value); err != nil {
-		r.log.Warn("a loop cannot read its position, and begins the round again", "err", err)
-		r.pos.Reset()
+	r.pos, _, err = r.read(ctx, r.id)
+	if err != nil {
+		return err
 	}
 	for _, stored := range r.pos.Pending {
-		name := string(stored.Key)
-		if r.pending.byName[name] != nil || id != r.id && !r.part.Contains(name) {
-			continue
-		}
-		k := &pendingKey{name: name, round: stored.Round, latest: stored.Latest, previous: r.pos.Finished, failedFor: time.Duration(stored.FailedFor)}
+		k := &pendingKey{name: string(stored.Key), round: stored.Round, latest: stored.Latest, previous: r.pos.Finished, failedFor: time.Duration(stored.FailedFor)}
 		if k.failedFor >= base.FailingTime { // The key's next failure is no news, and says nothing about this node.
 			k.failures = hopeless
 			k.failedAt = time.Now()
 			r.report(k)
 		}
-		r.pending.byName[name] = k
+		r.pending.byName[k.name] = k
 		r.pending.enqueue(k)
 	}
 	r.after = string(r.pos.After)
-	if id == r.id {
-		r.removeAncestors(ctx) // The previous holder may have crashed before it could.
-	} else {
-		r.noteProgress() // The round may have waited only for keys of the other half.
-		r.saveBy(time.Now())
-	}
 	return nil
 }
 
-func (r *run) hasParent(id loops.ID) bool {
-	return r.Pool != nil && id.Size > r.Pool.InitialPartitions()
+// read returns a position and its revision, which is zero if there is no record.
+func (r *run) read(ctx context.Context, id loops.ID) (*looppb.Position, node.Revision, error) {
+	record, err := r.part.Shard().Get(ctx, id.Key())
+	if err != nil && !errors.Is(err, node.ErrNotFound) {
+		return nil, 0, err
+	}
+	p := &looppb.Position{}
+	if err := p.UnmarshalVT(record.Value); err != nil {
+		r.log.Warn("a loop cannot read its position, and begins the round again", "err", err)
+		p.Reset()
+	}
+	p.Loop = []byte(id.Loop)
+	p.Pool = id.Pool
+	p.Size = uint32(id.Size)
+	p.Every = int64(r.Every)
+	return p, record.Mod, nil
 }
 
-// saveBy notes that the position has changed, and must be stored by the given time.
-func (r *run) saveBy(t time.Time) {
-	if r.saveAt.IsZero() || t.Before(r.saveAt) {
-		r.saveAt = t
+// splitAncestors replaces the record of a partition that has been doubled by the records of its halves, so that
+// they continue its round. A partition and its halves share a shard, so the replacement is atomic, and no record
+// of the smaller pool is left behind.
+func (r *run) splitAncestors(ctx context.Context, id loops.ID) error {
+	if r.Pool == nil || id.Size <= r.Pool.InitialPartitions() {
+		return nil
+	}
+	parent := loops.ID{Loop: id.Loop, Pool: id.Pool, Size: id.Size / 2, Index: id.Index % (id.Size / 2)}
+	if err := r.splitAncestors(ctx, parent); err != nil {
+		return err
+	}
+	p, revision, err := r.read(ctx, parent)
+	if err != nil || revision == 0 {
+		return err
+	}
+	// The condition fails if the other half has come first.
+	split := node.Txn{If: []node.Cond{node.ModIs(parent.Key(), revision)}, Then: []node.Op{node.DeleteOp(parent.Key())}}
+	pending := p.Pending
+	p.Size = uint32(id.Size)
+	for _, id.Index = range []int{parent.Index, parent.Index + parent.Size} {
+		p.Pending = slices.DeleteFunc(slices.Clone(pending), func(k *looppb.Pending) bool {
+			return node.ShardOf(string(k.Key), id.Size)-1 != id.Index
+		})
+		value, _ := p.MarshalVT() // A message of numbers and bytes cannot fail.
+		split.Then = append(split.Then, node.PutOp(id.Key(), value, nil))
+	}
+	_, err = r.part.Shard().Guarded(r.part).Txn(ctx, split)
+	return err
+}
+
+// noteChange makes sure that the position is stored within saveTime.
+func (r *run) noteChange() {
+	if r.saveAt.IsZero() {
+		r.saveAt = time.Now().Add(saveTime)
 	}
 }
 
@@ -83,7 +109,6 @@ func (r *run) save(ctx context.Context) {
 		r.pos.Pending = append(r.pos.Pending, &looppb.Pending{Key: []byte(k.name), Round: k.round, Latest: k.latest, FailedFor: int64(k.failedFor)})
 	}
 	value, err := r.pos.MarshalVT()
-	r.pos.Pending = nil
 	ctx, cancel := context.WithTimeout(base.InBackground(context.WithoutCancel(ctx)), r.rt.Allow(saveTimeout))
 	defer cancel()
 	if err == nil {
@@ -91,39 +116,6 @@ func (r *run) save(ctx context.Context) {
 	}
 	if err != nil {
 		r.log.Warn("a loop cannot store its position", "err", err)
-		r.saveBy(time.Now().Add(saveTime))
-	} else if !r.ancestorsChecked {
-		r.meanwhile(func() { r.removeAncestors(ctx) })
+		r.noteChange()
 	}
-}
-
-// removeAncestors deletes the records of a smaller pool that no partition needs any more. The run's own record
-// must exist. Each half checks after its own write, so at least one half sees both.
-func (r *run) removeAncestors(ctx context.Context) {
-	var failures error
-	for id := r.id; r.hasParent(id); {
-		id = id.Parent()
-		_, err := r.part.Shard().Get(ctx, id.Key())
-		if err == nil && r.isSuperseded(ctx, id) {
-			_, err = r.part.Shard().Guarded(r.part).Delete(ctx, id.Key())
-		}
-		if !errors.Is(err, node.ErrNotFound) {
-			failures = errors.Join(failures, err)
-		}
-	}
-	r.ancestorsChecked = failures == nil
-}
-
-// isSuperseded reports whether both halves of a partition have a record, or are superseded themselves.
-func (r *run) isSuperseded(ctx context.Context, id loops.ID) bool {
-	if id.Size >= r.id.Size {
-		return false
-	}
-	for _, index := range []int{id.Index, id.Index + id.Size} {
-		half := loops.ID{Loop: id.Loop, Pool: id.Pool, Size: 2 * id.Size, Index: index}
-		if _, err := r.part.Shard().Get(ctx, half.Key()); err != nil && !r.isSuperseded(ctx, half) {
-			return false
-		}
-	}
-	return true
 }

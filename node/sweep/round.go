@@ -40,6 +40,7 @@ func (r *run) beginRound() {
 	r.pos.Skipped = 0
 	r.workedInRound = false
 	r.misplaced = false
+	r.noteChange()
 	r.noteProgress()
 }
 
@@ -63,6 +64,7 @@ func (r *run) turnPage(ctx context.Context) {
 	r.pos.Listed = r.pos.Round
 	r.pending.drop(func(k *pendingKey) bool { return k.latest != r.pos.Round }) // These keys are no longer listed.
 	r.warnOfDuration(r.isOverlong())
+	r.noteChange()
 	r.noteProgress()
 }
 
@@ -81,18 +83,14 @@ func (r *run) noteProgress() {
 	if finishable := r.pending.finishable(r.pos.Listed); finishable > r.pos.Finished {
 		r.pos.Finished = finishable
 		r.warnIf(r.misplaced, "misplaced", misplacedWarning, r.Name)
+		r.noteChange()
 		if r.Every > saveTime { // More frequent rounds are not worth a write each.
-			r.saveBy(time.Now())
+			r.saveAt = time.Now()
 		}
 		if r.Every >= time.Hour {
 			r.log.Info("a loop has finished a round", "round", loops.Time(finishable), "failing", len(r.pending.byName)+int(r.pos.Skipped))
 		}
 	}
-	r.saveBy(time.Now().Add(saveTime))
-	r.publish()
-}
-
-func (r *run) publish() {
 	if r.pos.Round != 0 {
 		r.local.Note(r.id, loops.Progress{Finished: loops.Time(r.pos.Finished), Deadline: loops.Deadline(r.pos)})
 	}

@@ -43,7 +43,7 @@ type run struct {
 
 // progress is how far a run has got.
 type progress struct {
-	pos     *looppb.Position // without After and Pending, which save fills in
+	pos     *looppb.Position // After and Pending are current only in save
 	after   string           // the last key that the round has started
 	pending pendingKeys
 
@@ -51,14 +51,12 @@ type progress struct {
 	pageStart string   // the first key of the round's latest page
 	misplaced bool     // the round has listed a key that the hold does not contain
 
-	saveAt           time.Time // zero if the stored position is current
-	ancestorsChecked bool
+	saveAt time.Time // zero if the stored position is current
 }
 
 func newRun(w *worker, part Part, id loops.ID) *run {
 	r := &run{worker: w, part: part, id: id, warnings: map[string]bool{}, results: make(chan result, resultBuffer)}
 	r.log = w.rt.Log.With("name", w.Name, r.unitName(), part.index)
-	r.pos = &looppb.Position{}
 	r.pending.byName = map[string]*pendingKey{}
 	r.judgment = judgment{tolerance: minTolerance, listings: w.rt.Failures.Attempts(base.Work{Kind: base.WorkListing, Name: w.Name})}
 	return r
@@ -82,8 +80,7 @@ func (r *run) run(ctx context.Context) error {
 	if err := r.clock.refresh(ctx); err != nil {
 		return err
 	}
-	r.pos.Every = int64(r.Every)
-	r.publish()
+	r.noteProgress() // After a doubling, the round may have waited only for keys of the other half.
 	ctx = base.InCallback(ctx, func() string { return fmt.Sprintf("loop %q in %s %d", r.Name, r.unitName(), r.part.index) })
 	stop := r.outlast(ctx)
 	defer stop()
@@ -183,7 +180,7 @@ func (r *run) startNext(ctx context.Context, wait time.Duration) {
 	}
 	r.page = r.page[1:]
 	r.after = name
-	r.saveBy(time.Now().Add(saveTime))
+	r.noteChange()
 }
 
 func (r *run) callFor(key string, round int64) call {
@@ -269,7 +266,7 @@ func (r *run) note(res result) {
 		r.noteFailedKey(k, res)
 	}
 	if k.report == nil || res.err == nil || blocksFinish { // Otherwise the stored position stays the same.
-		r.saveBy(time.Now().Add(saveTime))
+		r.noteChange()
 	}
 	if blocksFinish {
 		r.noteProgress()

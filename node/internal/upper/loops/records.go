@@ -7,8 +7,6 @@ import (
 	"maps"
 	"net/url"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
@@ -24,8 +22,6 @@ const (
 	minAllowance = time.Minute
 	// retiredAfter is how long a loop is still described after its rounds have ceased, as after a rename.
 	retiredAfter = 7 * 24 * time.Hour
-	// maxSize is far above any number of partitions. It bounds the work for a record that another program wrote.
-	maxSize = 1 << 20
 )
 
 // An ID names one record.
@@ -37,25 +33,6 @@ type ID struct {
 // Key returns the key of the record.
 func (id ID) Key() string {
 	return fmt.Sprintf("%s%s/%s/%d/%d", keyspace.Loops, url.PathEscape(id.Loop), id.Pool, id.Size, id.Index)
-}
-
-// Parent returns the partition that had the same keys before a doubling.
-func (id ID) Parent() ID {
-	id.Size /= 2
-	id.Index %= max(id.Size, 1)
-	return id
-}
-
-func parseID(key string) (id ID, ok bool) {
-	fields := strings.Split(strings.TrimPrefix(key, keyspace.Loops), "/")
-	if len(fields) != 4 {
-		return id, false
-	}
-	id.Loop, _ = url.PathUnescape(fields[0]) // The comparison below finds any error.
-	id.Pool = fields[1]
-	id.Size, _ = strconv.Atoi(fields[2])
-	id.Index, _ = strconv.Atoi(fields[3])
-	return id, id.Key() == key && id.Size <= maxSize
 }
 
 // Deadline returns when the oldest unfinished round is late.
@@ -87,66 +64,49 @@ type Summary struct {
 
 // Describe summarizes the cluster's loops in the order of their names. It reads all shards at once, and fails
 // unless all of them answer.
-func Describe(ctx context.Context, n *node.Node) ([]Summary, error) {
-	records, errs := syncx.TryMap(slices.Collect(n.Shards()), func(s *node.Shard) (map[ID]*looppb.Position, error) {
-		return read(ctx, s)
-	})
+func Describe(ctx context.Context, n *node.Node) (summaries []Summary, _ error) {
+	positions, errs := syncx.TryMap(slices.Collect(n.Shards()), func(s *node.Shard) ([]*looppb.Position, error) { return read(ctx, s) })
 	if err := cmp.Or(errs...); err != nil {
 		return nil, err
 	}
-	all := map[ID]*looppb.Position{}
-	for _, inShard := range records {
-		maps.Copy(all, inShard)
+	byLoop := map[string][]*looppb.Position{}
+	for _, p := range slices.Concat(positions...) {
+		byLoop[string(p.Loop)] = append(byLoop[string(p.Loop)], p)
 	}
-	newest := map[string]ID{} // A loop may have left records in another pool, or at a smaller size.
-	for id, p := range all {
-		other, known := newest[id.Loop]
-		if !known || cmp.Or(cmp.Compare(p.Round, all[other].Round), id.Size-other.Size) > 0 {
-			newest[id.Loop] = id
-		}
-	}
-	var summaries []Summary
-	for _, name := range slices.Sorted(maps.Keys(newest)) {
-		if p := all[newest[name]]; time.Since(Time(p.Began+p.Every)) < retiredAfter {
-			summaries = append(summaries, summarize(newest[name], all))
+	for _, name := range slices.Sorted(maps.Keys(byLoop)) {
+		newest := slices.MaxFunc(byLoop[name], func(a, b *looppb.Position) int { return cmp.Compare(a.Began, b.Began) })
+		if time.Since(Time(newest.Began+newest.Every)) < retiredAfter {
+			// A release that has changed the loop's Pool has left the former records behind.
+			current := slices.DeleteFunc(byLoop[name], func(p *looppb.Position) bool { return p.Pool != newest.Pool })
+			summaries = append(summaries, summarize(newest, current))
 		}
 	}
 	return summaries, nil
 }
 
-func read(ctx context.Context, s *node.Shard) (map[ID]*looppb.Position, error) {
+func read(ctx context.Context, s *node.Shard) (found []*looppb.Position, _ error) {
 	listing, err := s.List(ctx, keyspace.Loops, nil)
 	if err != nil {
 		return nil, err
 	}
-	found := map[ID]*looppb.Position{}
 	for record, err := range listing.All() {
 		if err != nil {
 			return nil, err
 		}
-		p := &looppb.Position{}
-		if id, ok := parseID(record.Key); ok && p.UnmarshalVT(record.Value) == nil {
-			found[id] = p
+		if p := new(looppb.Position); p.UnmarshalVT(record.Value) == nil && p.Size > 0 {
+			found = append(found, p)
 		}
 	}
 	return found, nil
 }
 
-// summarize describes the loop of its newest record.
-func summarize(newest ID, all map[ID]*looppb.Position) Summary {
-	s := Summary{Name: newest.Loop, Every: time.Duration(all[newest].Every), Round: Time(all[newest].Round)}
-	finished := all[newest].Finished
-	for index := range newest.Size {
-		id := newest
-		id.Index = index
-		for all[id] == nil && id.Size > 1 && id.Pool != "" {
-			id = id.Parent()
-		}
-		p := all[id]
-		if p == nil { // No holder has stored anything yet.
-			finished = 0
-			continue
-		}
+func summarize(newest *looppb.Position, all []*looppb.Position) Summary {
+	s := Summary{Name: string(newest.Loop), Every: time.Duration(newest.Every), Round: Time(newest.Round)}
+	size := slices.MaxFunc(all, func(a, b *looppb.Position) int { return cmp.Compare(a.Size, b.Size) }).Size
+	finished := newest.Finished
+	var covered uint32
+	for _, p := range all {
+		covered += size / p.Size // During a doubling, a record may stand for both halves.
 		finished = min(finished, p.Finished)
 		s.Late = max(s.Late, time.Since(Deadline(p)))
 		s.Failing += int(p.Skipped)
@@ -156,6 +116,8 @@ func summarize(newest ID, all map[ID]*looppb.Position) Summary {
 			}
 		}
 	}
-	s.Finished = Time(finished)
+	if covered == size { // Otherwise some shard or partition has yet to store its position.
+		s.Finished = Time(finished)
+	}
 	return s
 }

@@ -24,16 +24,20 @@ const (
 // Position is how far a loop has got in one shard or partition. Times are nanoseconds since 1970, or 0 for
 // none. A round is named by the time at which it was due.
 type Position struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Every         int64                  `protobuf:"varint,1,opt,name=every,proto3" json:"every,omitempty"`       // the loop's period, in nanoseconds
-	Round         int64                  `protobuf:"varint,2,opt,name=round,proto3" json:"round,omitempty"`       // the latest round that has begun
-	Began         int64                  `protobuf:"varint,3,opt,name=began,proto3" json:"began,omitempty"`       // when that round began
-	After         []byte                 `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`        // the last key that the round has started, while the round differs from listed
-	Listed        int64                  `protobuf:"varint,5,opt,name=listed,proto3" json:"listed,omitempty"`     // the latest round that has started all of its keys
-	Finished      int64                  `protobuf:"varint,6,opt,name=finished,proto3" json:"finished,omitempty"` // the latest round in which each key has succeeded or has been reported
-	Pending       []*Pending             `protobuf:"bytes,7,rep,name=pending,proto3" json:"pending,omitempty"`    // bounded; see package sweep
-	Skipped       int64                  `protobuf:"varint,8,opt,name=skipped,proto3" json:"skipped,omitempty"`   // the failing keys of the round for which pending had no room
-	Future        int64                  `protobuf:"varint,9,opt,name=future,proto3" json:"future,omitempty"`     // a round that began too early, because the clocks were ahead
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Every    int64                  `protobuf:"varint,1,opt,name=every,proto3" json:"every,omitempty"`       // the loop's period, in nanoseconds
+	Round    int64                  `protobuf:"varint,2,opt,name=round,proto3" json:"round,omitempty"`       // the latest round that has begun
+	Began    int64                  `protobuf:"varint,3,opt,name=began,proto3" json:"began,omitempty"`       // when that round began
+	After    []byte                 `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`        // the last key that the round has started, while the round differs from listed
+	Listed   int64                  `protobuf:"varint,5,opt,name=listed,proto3" json:"listed,omitempty"`     // the latest round that has started all of its keys
+	Finished int64                  `protobuf:"varint,6,opt,name=finished,proto3" json:"finished,omitempty"` // the latest round in which each key has succeeded or has been reported
+	Pending  []*Pending             `protobuf:"bytes,7,rep,name=pending,proto3" json:"pending,omitempty"`    // bounded; see package sweep
+	Skipped  int64                  `protobuf:"varint,8,opt,name=skipped,proto3" json:"skipped,omitempty"`   // the failing keys of the round for which pending had no room
+	Future   int64                  `protobuf:"varint,9,opt,name=future,proto3" json:"future,omitempty"`     // a round that began too early, because the clocks were ahead
+	// These fields repeat the record's key, for a reader of all records.
+	Loop          []byte `protobuf:"bytes,10,opt,name=loop,proto3" json:"loop,omitempty"`
+	Pool          string `protobuf:"bytes,11,opt,name=pool,proto3" json:"pool,omitempty"`
+	Size          uint32 `protobuf:"varint,12,opt,name=size,proto3" json:"size,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -131,6 +135,27 @@ func (x *Position) GetFuture() int64 {
 	return 0
 }
 
+func (x *Position) GetLoop() []byte {
+	if x != nil {
+		return x.Loop
+	}
+	return nil
+}
+
+func (x *Position) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
+}
+
+func (x *Position) GetSize() uint32 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
 // Pending is a key that has been started, and has not succeeded yet.
 type Pending struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -204,7 +229,7 @@ var File_node_internal_upper_loops_looppb_loop_proto protoreflect.FileDescriptor
 
 const file_node_internal_upper_loops_looppb_loop_proto_rawDesc = "" +
 	"\n" +
-	"+node/internal/upper/loops/looppb/loop.proto\x12\x0foarlock.loop.v1\"\xfc\x01\n" +
+	"+node/internal/upper/loops/looppb/loop.proto\x12\x0foarlock.loop.v1\"\xb8\x02\n" +
 	"\bPosition\x12\x14\n" +
 	"\x05every\x18\x01 \x01(\x03R\x05every\x12\x14\n" +
 	"\x05round\x18\x02 \x01(\x03R\x05round\x12\x14\n" +
@@ -214,7 +239,11 @@ const file_node_internal_upper_loops_looppb_loop_proto_rawDesc = "" +
 	"\bfinished\x18\x06 \x01(\x03R\bfinished\x122\n" +
 	"\apending\x18\a \x03(\v2\x18.oarlock.loop.v1.PendingR\apending\x12\x18\n" +
 	"\askipped\x18\b \x01(\x03R\askipped\x12\x16\n" +
-	"\x06future\x18\t \x01(\x03R\x06future\"h\n" +
+	"\x06future\x18\t \x01(\x03R\x06future\x12\x12\n" +
+	"\x04loop\x18\n" +
+	" \x01(\fR\x04loop\x12\x12\n" +
+	"\x04pool\x18\v \x01(\tR\x04pool\x12\x12\n" +
+	"\x04size\x18\f \x01(\rR\x04size\"h\n" +
 	"\aPending\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05round\x18\x02 \x01(\x03R\x05round\x12\x16\n" +
