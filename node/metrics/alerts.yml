@@ -284,7 +284,7 @@ groups:
           summary: A job has been running for more than six hours.
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockjobrunningtoolong
 
-      # The range bridges the gap while a shard moves to another node.
+      # The range bridges the gap during a failover, when no position can be read.
       - alert: OarlockLoopLate
         expr: max by (cluster, namespace, job, loop) (max_over_time(oarlock_loop_late_seconds[2m])) > 0
         for: 5m

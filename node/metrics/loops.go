@@ -1,8 +1,11 @@
 package metrics
 
 import (
-	"time"
+	"context"
 
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
 	"github.com/oarlock/oarlock/node/internal/upper/loops"
 )
@@ -14,18 +17,25 @@ func loopKeys(v local, emit emitFunc) {
 	}
 }
 
-// byLoop returns a gauge with a series for each loop of which the node has a shard or partition. Each node reports
-// its own holds, so a scrape reads no record.
-func byLoop(name, help string, value func(loops.Progress) float64) statusFamily {
-	return statusFamily{gauge(name, help, "loop"), func(v local, emit emitFunc) {
-		for name, l := range v.loops {
-			if slowest, ok := l.Slowest(); ok {
-				emit(value(slowest), printable.Quote(name))
+// loopSource reports the stored positions, which also cover the shards and partitions that nobody runs. It leaves
+// out the loops that have not run on this node, so that a retired loop is not late for ever.
+func loopSource() *source {
+	var (
+		finished = gauge("oarlock_loop_finished_round_timestamp_seconds", "When a loop's last finished round was due, or 0.", "loop")
+		late     = gauge("oarlock_loop_late_seconds", "How long ago a loop's oldest unfinished round should have finished.", "loop")
+	)
+	read := func(ctx context.Context, n *node.Node) (samples []prometheus.Metric, _ error) {
+		local := loops.Locals(n)
+		if len(local) == 0 {
+			return nil, nil
+		}
+		all, err := loops.Describe(ctx, n)
+		for _, l := range all {
+			if name := printable.Quote(l.Name); local[l.Name] != nil {
+				samples = append(samples, finished.sample(float64(max(l.Finished.Unix(), 0)), name), late.sample(l.Late.Seconds(), name))
 			}
 		}
-	}}
+		return samples, err
+	}
+	return &source{name: "loops", families: []family{finished, late}, read: read}
 }
-
-func finishedRound(p loops.Progress) float64 { return float64(max(p.Finished.Unix(), 0)) }
-
-func lateSeconds(p loops.Progress) float64 { return max(time.Since(p.Deadline).Seconds(), 0) }

@@ -14,7 +14,7 @@ import (
 
 // sources returns the groups of metrics that are read from the disk or from other nodes.
 func sources() []*source {
-	return []*source{healthSource(), diskSource(), cronSource(), poolSource(), entitySource(), backupSource(), verifySource(), limitSource(), crdtSource()}
+	return []*source{healthSource(), diskSource(), cronSource(), poolSource(), entitySource(), backupSource(), verifySource(), limitSource(), crdtSource(), loopSource()}
 }
 
 func healthSource() *source {

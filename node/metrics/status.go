@@ -90,8 +90,6 @@ func statusFamilies() []statusFamily {
 		byWork(counter("oarlock_work_failures_total", "Runs of callbacks and tasks that failed.", "kind", "name"), func(w failedWork) uint64 { return w.total }),
 
 		{counter("oarlock_loop_keys_total", "Calls of a loop's Do on this node.", "loop", "result"), loopKeys},
-		byLoop("oarlock_loop_finished_round_timestamp_seconds", "When the latest round was due that has finished in all shards or partitions of this node, or 0.", finishedRound),
-		byLoop("oarlock_loop_late_seconds", "How long ago this node's oldest unfinished round should have finished.", lateSeconds),
 
 		{gauge("oarlock_tasks", "Tasks on this node.", "set", "state"), taskStates},
 		byTaskSet("oarlock_task_restarts_total", "Runs that ended for another run, after a failure, a new value or Restart.", func(s bridge.TaskStats) uint64 { return s.Restarts }),

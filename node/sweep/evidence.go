@@ -60,7 +60,7 @@ func (r *run) isStalled() bool { return r.streak >= r.tolerance || r.pending.ove
 
 // needsTest reports whether a test is the only way to get evidence. A running call may still bring some.
 func (r *run) needsTest(stalled bool) bool {
-	inDoubt := r.evidence == unknown || r.evidence == fails
+	inDoubt := r.evidence == unknown || r.evidence == fails || r.listingFails
 	return r.pending.running() == 0 && (stalled || inDoubt && !r.isListing())
 }
 
@@ -75,10 +75,6 @@ func (r *run) noteSuccess() {
 	r.workedAt = time.Now()
 	r.workedInRound = true
 	r.streak = 0
-	r.assumeWorks()
-}
-
-func (r *run) assumeWorks() {
 	r.evidence = works
 	if !r.listingFails { // A retry that succeeds must not hide that the round cannot go on.
 		r.backoff = 0
@@ -111,7 +107,7 @@ func (r *run) test(ctx context.Context) {
 		return
 	}
 	r.testAfter = ""
-	if len(page) == 0 {
+	if onlyListingFailed := r.evidence == works && !r.isStalled(); len(page) == 0 || onlyListingFailed {
 		return
 	}
 	if r.Page != nil {
@@ -131,10 +127,11 @@ func (r *run) test(ctx context.Context) {
 			endTurn()
 		}
 		if known == works || known == unknown && r.Every > maxTested {
-			r.assumeWorks()
+			r.evidence = works
+			r.verdict.Assume()
 			return
 		}
-	} else if r.testPendingKey(ctx) {
+	} else if r.testPendingKey() {
 		return
 	}
 	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
@@ -145,18 +142,19 @@ func (r *run) test(ctx context.Context) {
 		endTurn()
 	}
 	r.pause()
+	if len(others) == 0 && evidence(r.latest.Load()) == works && !r.isStalled() {
+		// All keys of this hold are bad, as if a partition has a single key. Their retries are enough.
+		r.pausedUntil = time.Now().Add(maxRetry)
+	}
 }
 
 // testPendingKey retries the first key of the queue, and reports whether it has succeeded.
-func (r *run) testPendingKey(ctx context.Context) bool {
+func (r *run) testPendingKey() bool {
 	if len(r.pending.queue) == 0 {
 		return false
 	}
 	r.evidence = fails
-	for r.pending.running() == 0 && ctx.Err() == nil {
-		r.retry(ctx)
-	}
-	r.await()
+	r.note(r.callAndWait(r.callCtx, r.retryFor(r.pending.dequeue())))
 	if r.evidence != works {
 		return false
 	}

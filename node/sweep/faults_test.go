@@ -156,11 +156,52 @@ func TestLoop_SlowKeys(t *testing.T) {
 	})
 }
 
-// Keys that always hang do not take all callers for their retries.
+// Keys that always hang do not take all callers, even if some retry is always due in each shard.
 func TestLoop_RetriesYield(t *testing.T) {
-	bad := func(key string) bool { return key < customer(200) && isEveryTenth(key) }
-	l := sweep.Loop{Every: time.Hour, Timeout: 5 * time.Second, Concurrency: 8}
-	withFleet(t, setting{Loop: l, nodes: 1, shards: 1, customers: 2000, work: 100 * time.Millisecond, fault: hanging(workFor(bad))}, func(t *testing.T, f *fleet) {
-		f.awaitServed(50*time.Second, bad) // The first calls alone take 37 s.
+	l := sweep.Loop{Every: time.Minute, Timeout: 5 * time.Second, Concurrency: 4}
+	withFleet(t, setting{Loop: l, nodes: 1, shards: 6, customers: 1000, fault: hanging(workFor(isEveryTenth))}, func(t *testing.T, f *fleet) {
+		time.Sleep(4*time.Minute + 30*time.Second)
+		f.forgetCalls()
+		time.Sleep(3 * time.Minute)
+		if got := f.tally(isEveryTenth); got.least != 3 {
+			t.Errorf("got %+v, want three calls for each good key", got)
+		}
+	})
+}
+
+// Small shards recover from an outage that begins after their listing, whether a retry or a test notices its end.
+func TestLoop_OutageAfterListing(t *testing.T) {
+	s := setting{Loop: sweep.Loop{Every: day}, nodes: 1, shards: 8, customers: 40, fault: failing(allWork)}
+	withFleet(t, s, func(t *testing.T, f *fleet) {
+		time.Sleep(time.Second)
+		f.setFault(failing(everything))
+		time.Sleep(time.Minute)
+		f.setFault(nil)
+		f.awaitServed(15*time.Second, nil)
+		time.Sleep(15 * time.Second)
+		f.wantHealth(node.VerdictHealthy, "")
+	})
+}
+
+// A shard's only key that is bad causes few calls. If the key is deleted, the loop forgets it.
+func TestLoop_LoneBadKey(t *testing.T) {
+	withFleet(t, setting{Loop: sweep.Loop{Every: day}, nodes: 1, shards: 2, customers: 20, manual: true}, func(t *testing.T, f *fleet) {
+		bad := customer(7)
+		f.keepKeys(func(shard, _ int, key string) bool { return key == bad || shard != node.ShardOf(bad, 2) })
+		f.setFault(failing(workFor(isCustomer(7))))
+		f.startAll()
+		time.Sleep(time.Minute)
+		f.forgetCalls()
+		time.Sleep(3 * time.Minute)
+		if got := f.tally(nil); got.calls+got.listings > 4 {
+			t.Errorf("got %+v, want only the retries", got)
+		}
+		f.stops[0]()
+		f.keepKeys(func(_, _ int, key string) bool { return key != bad })
+		f.startAll()
+		time.Sleep(15 * time.Second)
+		if got := f.summary(); got.Failing != 0 || got.Finished != got.Round {
+			t.Errorf("got %+v, want a finished round without failing keys", got)
+		}
 	})
 }

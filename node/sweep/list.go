@@ -42,7 +42,7 @@ func (r *run) list(ctx context.Context, after, before string) (keys []string, ok
 		return nil, false
 	}
 	if r.listingFails && r.evidence == works {
-		r.verdict.Worked()
+		r.verdict.Assume()
 	}
 	r.listingFails = false
 	r.listings.Reset()
@@ -50,7 +50,10 @@ func (r *run) list(ctx context.Context, after, before string) (keys []string, ok
 		r.evidence = empty
 		r.streak = 0
 		r.verdict.Withdraw()
-		r.pending.drop(func(*pendingKey) bool { return true })
+		if r.pending.drop(func(*pendingKey) bool { return true }) > 0 { // The keys have been deleted.
+			r.noteChange()
+			r.noteProgress()
+		}
 	}
 	return keys, true
 }

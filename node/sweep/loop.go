@@ -65,11 +65,11 @@ type Loop struct {
 // # Failures
 //
 // An error, a panic or a timeout fails only that key. The key is retried with a backoff of up to Every or
-// 5 minutes, and node.Node.Health names it after 30 s. A call that ignores its timeout is left behind, and its key
+// 5 minutes, and node.Node.Health names it after 30 s. Retries get half of Concurrency. A call that ignores its timeout is left behind, and its key
 // fails on this node until the call returns.
 //
 // If many keys fail in a row, the round waits until some key succeeds. That test may repeat a key. A shard or
-// partition retries up to 1,000 failing keys. Further keys wait for the next round, and Health counts them.
+// partition retries up to 1,000 failing keys. Further keys wait for the next round, and Health warns.
 // Health also warns of rounds that last longer than both Every and 30 s.
 //
 // # Handovers and releases
@@ -85,6 +85,7 @@ type Loop struct {
 // # Clocks
 //
 // Rounds follow the median clock of up to five nodes, so one wrong clock among three starts no round early.
+// A process trusts its own clock until a peer has answered, which nodes of release 0.9.0 or earlier do not.
 func (l Loop) Run(ctx context.Context, n *node.Node) error { return l.run(ctx, n, time.Now) }
 
 func (l Loop) run(ctx context.Context, n *node.Node, wallClock func() time.Time) error {

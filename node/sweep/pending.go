@@ -28,7 +28,6 @@ type pendingKey struct {
 	round, latest int64
 	// previous is the latest round that may finish without this key.
 	previous int64
-	isRetry  bool // the running call has come from the queue
 
 	due       time.Time
 	delay     time.Duration

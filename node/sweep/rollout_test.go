@@ -136,3 +136,16 @@ func TestLoop_Crash(t *testing.T) {
 		}
 	})
 }
+
+// In a daily round, a shard that has finished does not vouch for a broken release beside a shard that has not.
+func TestLoop_BrokenReleaseInRound(t *testing.T) {
+	l := sweep.Loop{Every: day, Concurrency: 2, Timeout: 20 * time.Second}
+	withFleet(t, setting{Loop: l, shards: 12, customers: 2400, work: time.Second, manual: true}, func(t *testing.T, f *fleet) {
+		f.keepKeys(func(shard, _ int, key string) bool { return shard%2 == 0 || key < customer(60) })
+		f.startAll()
+		time.Sleep(40 * time.Second)
+		if took := f.restart(2, hanging(workOn2), time.Minute); took < time.Minute {
+			t.Errorf("the broken process was ready after %v", took)
+		}
+	})
+}

@@ -40,6 +40,7 @@ func (r *run) beginRound() {
 	r.pos.Skipped = 0
 	r.workedInRound = false
 	r.misplaced = false
+	r.pausedUntil = time.Time{}
 	r.noteChange()
 	r.noteProgress()
 }
@@ -78,7 +79,7 @@ func (r *run) warnOfDuration(isOverlong bool) {
 	r.warnIf(isOverlong, "duration", "the rounds of loop %q last longer than %v: raise Concurrency or Every", r.Name, r.Every)
 }
 
-// noteProgress finishes the rounds that wait for no key, and updates the metrics and the warnings.
+// noteProgress finishes the rounds that wait for no key, and updates the warnings.
 func (r *run) noteProgress() {
 	if finishable := r.pending.finishable(r.pos.Listed); finishable > r.pos.Finished {
 		r.pos.Finished = finishable
@@ -90,9 +91,6 @@ func (r *run) noteProgress() {
 		if r.Every >= time.Hour {
 			r.log.Info("a loop has finished a round", "round", loops.Time(finishable), "failing", len(r.pending.byName)+int(r.pos.Skipped))
 		}
-	}
-	if r.pos.Round != 0 {
-		r.local.Note(r.id, loops.Progress{Finished: loops.Time(r.pos.Finished), Deadline: loops.Deadline(r.pos)})
 	}
 	r.warnIf(r.pos.Skipped > 0, "skipped",
 		"loop %q has more failing keys than it can retry, so some of them wait for the next round: the log names them", r.Name)

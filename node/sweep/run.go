@@ -37,7 +37,6 @@ type run struct {
 
 	callCtx context.Context // outlasts the start of a handover
 	results chan result
-	retries int // the running calls that have come from the queue
 	timer   *time.Timer
 }
 
@@ -98,7 +97,6 @@ func (r *run) close() {
 	r.verdict.Withdraw()
 	r.listings.Reset()
 	r.pending.drop(func(*pendingKey) bool { return true })
-	r.local.Forget(r.id)
 	for topic := range r.warnings {
 		r.warnIf(false, topic, "")
 	}
@@ -124,10 +122,12 @@ func (r *run) outlast(ctx context.Context) (stop func()) {
 func (r *run) step(ctx context.Context) {
 	now := time.Now()
 	stalled := r.isStalled()
-	wait := clockLife // The clock's next comparison may bring the round forward.
-	isDue := func(t time.Time) bool {
-		wait = min(wait, t.Sub(now))
-		return wait <= 0
+	wait := clockLife                 // The clock's next comparison may bring the round forward.
+	isDue := func(t time.Time) bool { // This also limits the wait to the times that are not due yet.
+		if t.After(now) {
+			wait = min(wait, t.Sub(now))
+		}
+		return !t.After(now)
 	}
 	switch {
 	case !r.saveAt.IsZero() && isDue(r.saveAt):
@@ -135,52 +135,62 @@ func (r *run) step(ctx context.Context) {
 			r.warnOfDuration(true)
 		}
 		r.save(ctx)
-	case !stalled && r.mayRetry() && isDue(r.pending.queue[0].due):
-		r.retry(ctx)
 	case !stalled && !r.isListing() && r.clock.refresh(ctx) == nil && isDue(now.Add(r.untilRound())):
 		r.beginRound()
 	case !stalled && r.isListing() && len(r.page) == 0 && isDue(r.pausedUntil):
 		r.turnPage(ctx)
 	case r.needsTest(stalled) && isDue(r.pausedUntil):
 		r.test(ctx)
-	case !stalled && len(r.page) > 0 && !r.pending.isFull():
-		r.startNext(ctx, wait)
 	default:
-		r.offer(ctx, nil, wait)
+		hasNext := !stalled && len(r.page) > 0 && !r.pending.isFull()
+		hasRetry := !stalled && len(r.pending.queue) > 0 && isDue(r.pending.queue[0].due)
+		r.dispatch(ctx, hasNext, hasRetry, wait)
 	}
 }
 
-// mayRetry reports whether a key waits for a retry, and may have a caller. While the round has other keys to
-// start, the run retries one key at a time. Keys that always hang would otherwise take all callers.
-func (r *run) mayRetry() bool {
-	return len(r.pending.queue) > 0 && (r.retries == 0 || len(r.page) == 0 || r.pending.isFull())
+// dispatch waits until a caller takes the round's next key or the first retry, a result arrives, the time has
+// passed, or ctx ends.
+func (r *run) dispatch(ctx context.Context, hasNext, hasRetry bool, wait time.Duration) {
+	var calls, retries chan call
+	var next, retry call
+	if hasNext {
+		if k := r.pending.byName[r.page[0]]; k != nil { // The key needs another call, after the one that is pending.
+			k.latest = r.pos.Round
+			r.advance()
+			return
+		}
+		calls = r.calls
+		next = r.callFor(r.page[0], r.pos.Round)
+	}
+	if hasRetry {
+		retries = r.retries
+		retry = r.retryFor(r.pending.queue[0])
+	}
+	r.timer.Reset(wait)
+	select {
+	case calls <- next:
+		r.pending.byName[next.id.key] = &pendingKey{name: next.id.key, round: r.pos.Round, latest: r.pos.Round, previous: r.pos.Listed}
+		r.advance()
+	case retries <- retry:
+		r.pending.dequeue()
+	case res := <-r.results:
+		r.note(res)
+	case <-r.timer.C:
+	case <-ctx.Done():
+	}
 }
 
-func (r *run) retry(ctx context.Context) {
-	k := r.pending.queue[0]
-	if k.report != nil {
+func (r *run) advance() {
+	r.after = r.page[0]
+	r.page = r.page[1:]
+	r.noteChange()
+}
+
+func (r *run) retryFor(k *pendingKey) call {
+	if k.report != nil { // The rounds have finished without the key, and are not made up.
 		k.round = k.latest
 	}
-	if r.offer(ctx, new(r.callFor(k.name, k.round)), saveTime) {
-		r.pending.dequeue()
-		k.isRetry = true
-		r.retries++
-	}
-}
-
-// startNext starts the round's next key, unless something else happens first.
-func (r *run) startNext(ctx context.Context, wait time.Duration) {
-	name, round := r.page[0], r.pos.Round
-	if k := r.pending.byName[name]; k != nil {
-		k.latest = round
-	} else if r.offer(ctx, new(r.callFor(name, round)), wait) {
-		r.pending.byName[name] = &pendingKey{name: name, round: round, latest: round, previous: r.pos.Listed}
-	} else {
-		return
-	}
-	r.page = r.page[1:]
-	r.after = name
-	r.noteChange()
+	return r.callFor(k.name, k.round)
 }
 
 func (r *run) callFor(key string, round int64) call {
@@ -194,26 +204,6 @@ func (r *run) callFor(key string, round int64) call {
 		}
 		return r.Do(ctx, p, key)
 	}}
-}
-
-// offer waits until a caller takes c, a result arrives, the time has passed, or ctx ends. It reports whether a
-// caller has taken c, which may be nil.
-func (r *run) offer(ctx context.Context, c *call, wait time.Duration) (taken bool) {
-	calls := r.calls
-	if c == nil {
-		calls = nil
-		c = &call{}
-	}
-	r.timer.Reset(wait)
-	select {
-	case calls <- *c:
-		return true
-	case res := <-r.results:
-		r.note(res)
-	case <-r.timer.C:
-	case <-ctx.Done():
-	}
-	return false
 }
 
 // meanwhile runs f in another goroutine, and notes results until f returns. The callers would otherwise wait
@@ -244,9 +234,6 @@ func (r *run) await() {
 // note takes the result of a pending key.
 func (r *run) note(res result) {
 	k := r.pending.byName[res.key]
-	if k.isRetry {
-		r.retries--
-	}
 	blocksFinish := k.report == nil && k.round <= r.pos.Listed
 	switch {
 	case res.err == nil:

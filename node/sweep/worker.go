@@ -35,8 +35,10 @@ type worker struct {
 	set   *work.Set
 	holds atomic.Int32 // the runs, including those without keys
 
-	calls chan call // A send succeeds when one of Concurrency callers is free.
-	stuck sync.Map  // the callID of each call that was left behind
+	// A send succeeds when a caller is free. Only half of the callers take retries, because keys that always hang
+	// would otherwise occupy all callers.
+	calls, retries chan call
+	stuck          sync.Map // the callID of each call that was left behind
 
 	latest    atomic.Int32 // the latest evidence of any run that has called Do
 	firstTest syncx.Mutex  // see run.test
@@ -67,7 +69,7 @@ type result struct {
 
 // startWorker starts the callers. All runs must have ended before stop is called.
 func startWorker(l Loop, n *node.Node, local *loops.Local, wallClock func() time.Time) (_ *worker, stop func()) {
-	w := &worker{Loop: l, rt: bridge.Of(n).Runtime, local: local, clock: clock{node: n, wall: wallClock}, calls: make(chan call)}
+	w := &worker{Loop: l, rt: bridge.Of(n).Runtime, local: local, clock: clock{node: n, wall: wallClock}, calls: make(chan call), retries: make(chan call)}
 	w.clock.comparing.Init()
 	w.firstTest.Init()
 	w.listing.Init()
@@ -77,8 +79,8 @@ func startWorker(l Loop, n *node.Node, local *loops.Local, wallClock func() time
 	}
 	var leave func()
 	w.set, leave = bridge.Of(n).Work.Join(work.Name{Kind: base.WorkLoop, Name: l.Name}, group, func() int { return int(w.holds.Load()) })
-	for range l.Concurrency {
-		go w.serve() // Stops with the worker, when it is idle.
+	for i := range l.Concurrency {
+		go w.serve(i%2 == 0) // Stops with the worker, when it is idle.
 	}
 	return w, func() {
 		close(w.calls)
@@ -87,16 +89,24 @@ func startWorker(l Loop, n *node.Node, local *loops.Local, wallClock func() time
 }
 
 // serve is a caller. Callers are long-lived, because a new goroutine would have to grow its stack for each key.
-func (w *worker) serve() {
-	for c := range w.calls {
-		if !w.execute(c) {
-			return
+func (w *worker) serve(takesRetries bool) {
+	var retries chan call
+	if takesRetries {
+		retries = w.retries
+	}
+	replace := func() { go w.serve(takesRetries) } // Stops like this caller.
+	for inPlace := true; inPlace; {
+		select {
+		case c, open := <-w.calls:
+			inPlace = open && w.execute(c, replace)
+		case c := <-retries:
+			inPlace = w.execute(c, replace)
 		}
 	}
 }
 
-// execute makes a call. It returns false if another caller has taken this caller's place meanwhile.
-func (w *worker) execute(c call) (inPlace bool) {
+// execute makes a call. It returns false if it has had to replace the caller meanwhile.
+func (w *worker) execute(c call, replace func()) (inPlace bool) {
 	began := time.Now()
 	report := func(err error) { c.results <- result{key: c.id.key, began: began, err: err} }
 	if _, overlaps := w.stuck.Load(c.id); overlaps {
@@ -112,7 +122,7 @@ func (w *worker) execute(c call) (inPlace bool) {
 		first.Do(func() {
 			w.stuck.Store(c.id, true)
 			report(err)
-			go w.serve() // Replaces this caller.
+			replace()
 		})
 	}
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(grace, func() { abandon(errStuck) }) })
@@ -154,6 +164,6 @@ func (w *worker) callAndWait(ctx context.Context, c call) result {
 	case w.calls <- c:
 		return <-results
 	case <-ctx.Done():
-		return result{err: ctx.Err()}
+		return result{key: c.id.key, err: ctx.Err()}
 	}
 }

@@ -309,7 +309,7 @@ tests:
               summary: A schedule is more than an hour late, and is failing or not running.
               runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockcronoverdue
 
-  # In job a, the late shard moves to another node. In job b, a round is late only briefly.
+  # In job a, the reports have a gap. In job b, a round is late only briefly.
   - interval: 1m
     input_series:
       - {series: 'oarlock_loop_late_seconds{job="a",instance="a1",loop="billing"}', values: '0 10+60x2 stale'}

@@ -3,7 +3,6 @@ package loops
 import (
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/bridge"
@@ -14,14 +13,6 @@ import (
 type Local struct {
 	Running      atomic.Bool
 	Done, Failed atomic.Uint64 // calls for keys
-
-	progress sync.Map // the Progress of each hold, by its ID
-}
-
-// Progress says how far a shard or partition has got.
-type Progress struct {
-	Finished time.Time // zero before the first round has finished
-	Deadline time.Time
 }
 
 type registry struct{ byName sync.Map }
@@ -39,25 +30,4 @@ func Locals(n *node.Node) map[string]*Local {
 		all[name.(string)] = l.(*Local)
 	}
 	return all
-}
-
-// Note records the progress of a hold, until Forget is called.
-func (l *Local) Note(id ID, p Progress) { l.progress.Store(id, p) }
-
-// Forget ends the effect of Note.
-func (l *Local) Forget(id ID) { l.progress.Delete(id) }
-
-// Slowest returns the earliest times among the node's holds. It reports false if the node has no hold.
-func (l *Local) Slowest() (slowest Progress, found bool) {
-	for _, value := range l.progress.Range {
-		p := value.(Progress)
-		if !found || p.Finished.Before(slowest.Finished) {
-			slowest.Finished = p.Finished
-		}
-		if !found || p.Deadline.Before(slowest.Deadline) {
-			slowest.Deadline = p.Deadline
-		}
-		found = true
-	}
-	return slowest, found
 }

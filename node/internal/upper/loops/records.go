@@ -35,8 +35,8 @@ func (id ID) Key() string {
 	return fmt.Sprintf("%s%s/%s/%d/%d", keyspace.Loops, url.PathEscape(id.Loop), id.Pool, id.Size, id.Index)
 }
 
-// Deadline returns when the oldest unfinished round is late.
-func Deadline(p *looppb.Position) time.Time {
+// deadline returns when the oldest unfinished round is late.
+func deadline(p *looppb.Position) time.Time {
 	due := p.Began // The first round may have been due long before the loop existed.
 	if p.Finished != 0 {
 		due = p.Finished + p.Every
@@ -108,7 +108,7 @@ func summarize(newest *looppb.Position, all []*looppb.Position) Summary {
 	for _, p := range all {
 		covered += size / p.Size // During a doubling, a record may stand for both halves.
 		finished = min(finished, p.Finished)
-		s.Late = max(s.Late, time.Since(Deadline(p)))
+		s.Late = max(s.Late, time.Since(deadline(p)))
 		s.Failing += int(p.Skipped)
 		for _, pending := range p.Pending {
 			if pending.FailedFor >= int64(base.FailingTime) {

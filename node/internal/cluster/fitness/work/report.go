@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 // A question asks a peer about one set, or about all sets if Set is zero. Nodes of different releases
@@ -59,13 +61,17 @@ type report struct {
 
 // report answers a question.
 func (j *judge) report(now time.Time, q question, local keys) report {
+	newlyWorks := func(k key) bool {
+		isAssumed := q.Set.Kind == base.WorkLoop && k.state == finished // See Verdict.Assume.
+		return !isAssumed && k.worksSince(now.Add(-q.NewWithin))
+	}
 	r := report{
 		Started:      local.count(key.started),
 		Lasting:      local.count(func(k key) bool { return k.state == lasting }),
 		Finished:     local.count(func(k key) bool { return k.state == finished }),
 		Failing:      local.count(key.fails),
 		LongFailing:  local.count(func(k key) bool { return k.failsFor(healthPatience) }),
-		NewlyWorking: local.count(func(k key) bool { return k.worksSince(now.Add(-q.NewWithin)) }),
+		NewlyWorking: local.count(newlyWorks),
 		Persistent:   local.count(key.keepsFailing),
 		Unfit:        j.unfit, Moved: j.move.followed,
 	}

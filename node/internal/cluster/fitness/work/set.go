@@ -105,6 +105,10 @@ func (s *Set) noteProofLocked(id uint64, now time.Time) {
 
 // hasWorked reports whether a key has ever worked in this process.
 func (s *Set) hasWorked(local keys) bool {
+	if s.name.Kind == base.WorkLoop {
+		// A unit whose round had finished elsewhere must not vouch for a unit whose keys are still running or failing.
+		return s.worked.Load() || len(local) > 0 && local.count(key.works) == len(local)
+	}
 	return s.worked.Load() || slices.ContainsFunc(local, key.works)
 }
 

@@ -21,14 +21,23 @@ type Verdict struct {
 // Verdict returns the verdict on a unit, which is pending at first. The caller must call Withdraw in the end.
 func (s *Set) Verdict(unit uint64) *Verdict {
 	v := &Verdict{set: s, unit: unit}
-	v.update(func(c *callback, _ time.Time) { c.state = young })
+	v.enter(young)
 	return v
 }
 
 // Worked notes that the unit's work has just succeeded.
 func (v *Verdict) Worked() {
+	v.set.worked.Store(true)
+	v.enter(lasting)
+}
+
+// Assume notes that the unit has no work left in its round, and no sign of a fault. The unit counts as working, but
+// does not prove that the loop works on this node now.
+func (v *Verdict) Assume() { v.enter(finished) }
+
+func (v *Verdict) enter(next state) {
 	v.update(func(c *callback, now time.Time) {
-		c.state = lasting
+		c.state = next
 		c.began = now.Sub(c.set.created)
 	})
 }
@@ -36,7 +45,6 @@ func (v *Verdict) Worked() {
 // Failed notes the failure of a call that began at the given time, and for which its key may not be to blame.
 func (v *Verdict) Failed(began time.Time) {
 	v.update(func(c *callback, now time.Time) {
-		c.set.noteProofLocked(c.id, now)
 		next := &streak{since: began, lastBegan: began, lastEnded: now}
 		if c.state == failing {
 			next.since = c.streak.since
@@ -48,7 +56,10 @@ func (v *Verdict) Failed(began time.Time) {
 }
 
 // Withdraw makes the unit count neither as working nor as failing, until the next result.
-func (v *Verdict) Withdraw() { v.runs.Close() }
+func (v *Verdict) Withdraw() {
+	v.enter(young) // Close would take an assumed success for proof.
+	v.runs.Close()
+}
 
 func (v *Verdict) update(change func(c *callback, now time.Time)) {
 	if v.runs.callback == nil {
@@ -65,7 +76,7 @@ func (v *Verdict) update(change func(c *callback, now time.Time)) {
 // worked, because that process is probably a broken release. It is also dropped after outagePatience, because a nightly
 // round must not wait for a whole day on a node that has a fault of its own.
 func (s *Set) witnessWindow(e evidence) time.Duration {
-	if s.name.Kind != base.WorkLoop || !s.hasWorked(e.keys) {
+	if s.name.Kind != base.WorkLoop || !s.worked.Load() {
 		return 0
 	}
 	window := outagePatience
