@@ -33,7 +33,7 @@ func TestStatus_Loops(t *testing.T) {
 			if diff := cmp.Diff([]admin.Loop{want}, must(s.Status(t.Context())).Loops); diff != "" {
 				t.Error(diff)
 			}
-			if body := s.want("GET ui/", "", 200, text).body; strings.Contains(body, "<x-bad") {
+			if body := s.want("GET ui/overview", "", 200, text).body; strings.Contains(body, "<x-bad") {
 				t.Errorf("the page does not escape the name:\n%s", body)
 			}
 		}

@@ -43,8 +43,6 @@ func TestCollector_Loops(t *testing.T) {
 		time.Sleep(time.Until(round.Add(150 * time.Second)))
 		got := scrape()
 		got.want(t, series{"loop_finished_round_timestamp_seconds{billing}": finished, "work_failing{listing,billing}": 1})
-		if late := got["loop_late_seconds{billing}"]; late < 30 || late > 31 {
-			t.Errorf("got a lateness of %v s, want 30", late)
-		}
+		got.between(t, "loop_late_seconds{billing}", 30, 31)
 	})
 }

@@ -75,6 +75,11 @@ func (r *run) noteSuccess() {
 	r.workedAt = time.Now()
 	r.workedInRound = true
 	r.streak = 0
+	if r.evidence == fails { // An outage may be over, so the keys need not wait for their backoff.
+		for _, k := range r.pending.queue {
+			k.due = time.Time{}
+		}
+	}
 	r.evidence = works
 	if !r.listingFails { // A retry that succeeds must not hide that the round cannot go on.
 		r.backoff = 0
@@ -155,13 +160,7 @@ func (r *run) testPendingKey() bool {
 	}
 	r.evidence = fails
 	r.note(r.callAndWait(r.callCtx, r.retryFor(r.pending.dequeue())))
-	if r.evidence != works {
-		return false
-	}
-	for _, k := range r.pending.queue { // The outage is over.
-		k.due = time.Time{}
-	}
-	return true
+	return r.evidence == works
 }
 
 // testOtherKey calls Do for a key that the round has visited or will visit, so a failure needs no retry. It
