@@ -18,6 +18,7 @@ type Grant struct {
 	hold    hold.Hold
 	session *Session
 	seq     uint64 // of the operation that requested the grant
+	poll    uint64 // the listener's last poll that began before the grant arrived; guarded by the listener's mutex
 	kind    fsmpb.Lock_Kind
 	name    string // the first name, if there are several
 	// graceNames lists all names of the grant if a Grace blocks them when the holder dies. It is

@@ -34,6 +34,8 @@ type noticeListener struct {
 	early   map[fsm.Token]bool
 	unsure  map[fsm.Token]bool // grants for which a notice may have been missed
 	rounds  uint64             // number of rounds that have begun
+	polls   uint64             // number of polls that have begun
+	newest  fsm.Token          // the highest token of any grant so far
 	stop    context.CancelFunc // cancels the current poll; nil if none may be interrupted
 	running bool
 }
@@ -63,6 +65,8 @@ func (w *noticeListener) add(g *Grant, round uint64) bool {
 	defer w.mu.Unlock()
 	t := g.hold.Token()
 	w.grants[t] = g
+	w.newest = max(w.newest, t)
+	g.poll = w.polls
 	if ended, ok := w.early[t]; ok {
 		delete(w.early, t)
 		w.notifyLocked(g, ended)
@@ -103,28 +107,26 @@ func (w *noticeListener) notifyLocked(g *Grant, ended bool) {
 	g.end(base.ErrLost)
 }
 
-// beginPoll prepares a poll. It returns the poll's context and the grants that are known before it
-// is sent. If notices may have been missed for some grants, it returns only those. If there are no
-// grants and none is awaited, it returns a nil context, and the listener stops.
-func (w *noticeListener) beginPoll() (ctx context.Context, cancel context.CancelFunc, before map[fsm.Token]bool, unsure bool) {
+// beginPoll prepares a poll, and returns its context. If notices may have been missed for some grants,
+// it returns those, and the poll asks only about them. newest covers every grant that is known now. If
+// there are no grants and none is awaited, it returns a nil context, and the listener stops.
+func (w *noticeListener) beginPoll() (ctx context.Context, cancel context.CancelFunc, unsure map[fsm.Token]bool, newest fsm.Token) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.grants) == 0 && w.queued.Load() == 0 {
 		w.running = false
 		w.nextRoundLocked()
-		return nil, nil, nil, false
+		return nil, nil, nil, 0
 	}
 	ctx, cancel = context.WithCancel(w.rt.Ctx)
+	w.polls++
 	if len(w.unsure) > 0 {
-		before, w.unsure = w.unsure, map[fsm.Token]bool{}
-		return ctx, cancel, before, true
+		unsure = w.unsure
+		w.unsure = map[fsm.Token]bool{}
+	} else {
+		w.stop = cancel
 	}
-	w.stop = cancel
-	before = make(map[fsm.Token]bool, len(w.grants))
-	for t := range w.grants {
-		before[t] = true
-	}
-	return ctx, cancel, before, false
+	return ctx, cancel, unsure, w.newest
 }
 
 // operationsOf returns the operations that requested the grants. It returns nil, which asks about
@@ -162,11 +164,11 @@ func (w *noticeListener) needed() bool {
 func (w *noticeListener) run() {
 	q := &wire.Listen{Node: w.rt.ID.Node}
 	for idle := false; ; {
-		ctx, cancel, before, unsure := w.beginPoll()
+		ctx, cancel, unsure, newest := w.beginPoll()
 		if ctx == nil {
 			return
 		}
-		if idle && !unsure {
+		if idle && unsure == nil {
 			w.router.ParkListen(ctx, q, w.needed)
 			w.endPoll()
 			cancel()
@@ -174,14 +176,11 @@ func (w *noticeListener) run() {
 			continue
 		}
 		ask := q
-		if unsure {
+		if unsure != nil {
 			// A request without a cursor returns what is held.
-			ask = &wire.Listen{Node: q.Node, Only: w.operationsOf(before)}
+			ask = &wire.Listen{Node: q.Node, Only: w.operationsOf(unsure)}
 		}
-		ask.Newest = 0
-		for t := range before {
-			ask.Newest = max(ask.Newest, uint64(t))
-		}
+		ask.Newest = uint64(newest)
 		answer, _, err := w.router.Ask(ctx, "listen for notices", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Listen{Listen: ask}})
 		w.endPoll()
 		cancel()
@@ -191,29 +190,32 @@ func (w *noticeListener) run() {
 		case err != nil && w.rt.Ctx.Err() != nil:
 			return // The node is closing.
 		case err != nil: // The poll was interrupted.
-		case unsure:
-			w.handleReply(before, &wire.Notices{Resync: true, Held: reply.GetHeld(), Revoke: reply.GetRevoke()}, false)
+		case unsure != nil:
+			w.handleReply(unsure, &wire.Notices{Resync: true, Held: reply.GetHeld(), Revoke: reply.GetRevoke()}, false)
 		default:
 			q.Epoch, q.Cursor = reply.GetEpoch(), reply.GetCursor()
-			w.handleReply(before, reply, reply.GetResync())
+			w.handleReply(nil, reply, reply.GetResync())
 		}
 	}
 }
 
-// handleReply processes the reply to a poll. The set before holds the grants that were known when
-// the poll began, and gap says whether notices were missed.
-func (w *noticeListener) handleReply(before map[fsm.Token]bool, reply *wire.Notices, gap bool) {
-	forgetEnded(w.notifyHolders(before, reply, gap))
+// handleReply processes the reply to a poll about the grants in asked. gap says that notices were missed,
+// and the reply is then about all grants that were known when the poll began.
+func (w *noticeListener) handleReply(asked map[fsm.Token]bool, reply *wire.Notices, gap bool) {
+	forgetEnded(w.notifyHolders(asked, reply, gap))
 }
 
 // notifyHolders notifies the holders and returns the grants that have ended.
-func (w *noticeListener) notifyHolders(before map[fsm.Token]bool, reply *wire.Notices, gap bool) (ended []*Grant) {
+func (w *noticeListener) notifyHolders(asked map[fsm.Token]bool, reply *wire.Notices, gap bool) (ended []*Grant) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if gap {
 		w.nextRoundLocked()
-		for t := range w.grants {
-			if !before[t] { // The grant arrived during the poll, and the reply may predate it.
+		asked = make(map[fsm.Token]bool, len(w.grants))
+		for t, g := range w.grants {
+			if g.poll < w.polls {
+				asked[t] = true
+			} else { // The grant arrived during the poll, and the reply may predate it.
 				w.unsure[t] = true
 			}
 		}
@@ -229,7 +231,7 @@ func (w *noticeListener) notifyHolders(before map[fsm.Token]bool, reply *wire.No
 		}
 	}
 	if reply.GetResync() {
-		ended = append(ended, w.resyncLocked(before, reply)...)
+		ended = append(ended, w.resyncLocked(asked, reply)...)
 	}
 	return ended
 }
@@ -243,11 +245,11 @@ func (w *noticeListener) addEarlyLocked(t fsm.Token, ended bool) {
 
 // resyncLocked compares the local grants with the owner's full list of held grants. It notifies
 // the holders and returns the grants that have ended.
-func (w *noticeListener) resyncLocked(before map[fsm.Token]bool, reply *wire.Notices) (ended []*Grant) {
+func (w *noticeListener) resyncLocked(asked map[fsm.Token]bool, reply *wire.Notices) (ended []*Grant) {
 	for _, t := range reply.GetHeld() {
-		delete(before, fsm.Token(t))
+		delete(asked, fsm.Token(t))
 	}
-	for t := range before { // These grants were held before the poll and are no longer in the state.
+	for t := range asked { // These grants were held before the poll and are no longer in the state.
 		if g := w.grants[t]; g != nil {
 			w.notifyLocked(g, true)
 			ended = append(ended, g)

@@ -60,13 +60,20 @@ func isClosed(ch <-chan struct{}) bool {
 // verified separately. Grants that the reply lists are kept.
 func TestListener_GrantDuringGap(t *testing.T) {
 	w := &noticeListener{running: true}
-	w.init(&Manager{})
+	w.init(&Manager{scope: &scope{rt: &base.Runtime{Ctx: t.Context()}}})
 	for i, g := range []*Grant{newGrant(), newGrant(), newGrant()} {
+		if i == 2 {
+			_, cancel, _, newest := w.beginPoll()
+			defer cancel()
+			if newest != 2 {
+				t.Errorf("newest token of the poll: got %d, want 2", newest)
+			}
+		}
 		g.hold.Init(nil, fsm.Token(i+1), nil)
 		w.add(g, w.round())
 	}
 	began := w.round()
-	ended := w.notifyHolders(map[fsm.Token]bool{1: true, 2: true}, &wire.Notices{Resync: true, Held: []uint64{1}}, true)
+	ended := w.notifyHolders(nil, &wire.Notices{Resync: true, Held: []uint64{1}}, true)
 	if len(ended) != 1 || ended[0].hold.Token() != 2 {
 		t.Errorf("ended: got %v, want grant 2", ended)
 	}
@@ -104,9 +111,9 @@ func TestListener_LongQueue(t *testing.T) {
 		g.hold.Init(nil, token, nil)
 		w.add(g, round)
 	}
-	_, cancel, before, unsure := w.beginPoll()
+	_, cancel, unsure, _ := w.beginPoll()
 	defer cancel()
-	if ops := w.operationsOf(before); !unsure || len(ops) != 1 || ops[0].GetSeq() != 20 {
+	if ops := w.operationsOf(unsure); len(ops) != 1 || ops[0].GetSeq() != 20 {
 		t.Errorf("got a question about %v, want one about operation 20 alone", ops)
 	}
 }
