@@ -42,6 +42,10 @@ func (i inspector) BackgroundReleases() (count int64) {
 
 func (i inspector) BlockRelease(run any) (free func()) { return run.(*Run).inner().BlockRelease() }
 
+func (i inspector) ScannedByWatches(shard int) uint64 {
+	return i.n.shardParts(shard).feed.Scanned.Load()
+}
+
 func (i inspector) WatchedPrefixes(shard int) int { return i.n.shardParts(shard).feed.Tracked() }
 
 func (i inspector) PutUnknownField(ctx context.Context, shard int) error {

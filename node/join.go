@@ -202,7 +202,7 @@ func (n *Node) onStall(stalled bool) {
 		cl.shards.EndOwnerships()
 	}
 	for _, g := range cl.parts {
-		g.feed.Reset(0, 0) // Watches switch to another replica, or back to the local one.
+		g.feed.Reset(0) // Watches switch to another replica, or back to the local one.
 	}
 	n.announceDisk(func(r *membership.Record) { r.Stalled = stalled })
 }

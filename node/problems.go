@@ -57,7 +57,9 @@ func (n *Node) announceProblems(ctx context.Context, hasCertificateFiles bool) {
 		changed, handlersChanged := n.badValues.changed.Next(), n.calls.Problems.Changed.Next()
 		workChanged, sizeChanged := n.rt.Failures.Changed.Next(), n.outgrown.changed.Next()
 		refusalsChanged := n.rt.Refusals.Changed.Next()
-		has := flags{problems: len(n.ownProblems()) > 0, warnings: n.rt.Failures.AnyFailing() || n.outgrown.warning.Load() != nil || n.rt.Refusals.Recent()}
+		// ownProblems sorts all bad values, and each of them causes a round of this loop.
+		hasProblems := n.badValues.exist() || len(n.ownProblems()) > 0
+		has := flags{problems: hasProblems, warnings: n.rt.Failures.AnyFailing() || n.outgrown.warning.Load() != nil || n.rt.Refusals.Recent()}
 		if has != announced {
 			if n.peers.Gossip.Update(func(r *membership.Record) { r.HasProblems, r.HasWarnings = has.problems, has.warnings }) == nil {
 				announced = has

@@ -97,6 +97,7 @@ type watch struct {
 
 	g                *shardParts
 	subscription     *feed.Subscription     // nil until the watch has started
+	attempt          feed.AdaptiveTimeout   // of a read
 	shared           bool                   // changes may be shared with other watches
 	next             Revision               // revision of the first change not yet read
 	skip             uint32                 // changes of that revision already read
@@ -133,39 +134,58 @@ func (w *watch) run(ctx context.Context) error {
 	if more, err := w.start(ctx); !more {
 		return err
 	}
-	wait := g.feed.Join(w.prefix)
-	defer wait.Leave()
-	w.subscription = wait
-	attempt := feed.NewAdaptiveTimeout(w.s.n.rt.AttemptTimeout(), w.s.n.rt.MaxAttemptTimeout())
+	w.subscription = g.feed.Join(w.prefix)
+	defer w.subscription.Leave()
+	w.attempt = feed.NewAdaptiveTimeout(w.s.n.rt.AttemptTimeout(), w.s.n.rt.MaxAttemptTimeout())
 	for {
-		q := &wire.ChangesRequest{Prefix: []byte(w.prefix), From: uint64(w.next), Skip: w.skip}
-		page, next, shared, err := wait.Read(ctx, q, &attempt)
-		if err != nil {
-			return err
+		next := w.subscription.Next()
+		var limit uint32
+		if w.maySkip() {
+			w.next, limit = w.subscription.Unread(w.next)
 		}
-		w.shared = w.shared || shared
-		if w.startUnverified {
-			if reached, err := w.reached(ctx, Revision(page.GetRevision())); err != nil {
+		if !w.caughtUp(next) {
+			if more, err := w.read(ctx, limit); !more {
 				return err
-			} else if !reached {
-				syncx.Sleep(ctx, base.MaxPause)
-				continue
 			}
+		} else if !w.emitProgress() {
+			return nil
 		}
-		if more, err := w.emitPage(ctx, page); !more {
-			return err
-		}
-		if w.hasMore(page) || page.GetCompacted() != 0 {
-			continue
-		}
-		if err := w.wait(ctx, wait, next, Revision(page.GetRevision())); err != nil {
-			return err
+		if w.caughtUp(next) {
+			if err := w.wait(ctx, next); err != nil {
+				return err
+			}
 		}
 	}
 }
 
-// hasMore reports whether more changes can be read at once.
-func (w *watch) hasMore(page *wire.ChangesPage) bool { return page.GetNext() <= page.GetRevision() }
+// maySkip reports whether the watch can rely on the feed to know where its changes are. Only a replica
+// has the rest of a revision, and can check the caller's start revision.
+func (w *watch) maySkip() bool { return w.skip == 0 && !w.startUnverified }
+
+// caughtUp reports whether the watch has read all changes before next.
+func (w *watch) caughtUp(next *feed.Change) bool { return w.maySkip() && w.next > next.Since }
+
+// read yields the next page, which need not have more than limit changes unless that is zero. It reports
+// whether to continue.
+func (w *watch) read(ctx context.Context, limit uint32) (more bool, err error) {
+	q := &wire.ChangesRequest{Prefix: []byte(w.prefix), From: uint64(w.next), Skip: w.skip, Limit: limit}
+	page, shared, err := w.subscription.Read(ctx, q, &w.attempt)
+	if err != nil {
+		return false, err
+	}
+	w.shared = w.shared || shared
+	if w.startUnverified {
+		if reached, err := w.reached(ctx, Revision(page.GetRevision())); err != nil {
+			return false, err
+		} else if !reached {
+			syncx.Sleep(ctx, base.MaxPause)
+			return true, nil
+		}
+	} else if !feed.Advances(q, page) && page.GetCompacted() == 0 {
+		w.backOff(ctx) // The replica that was asked has not applied the revision yet.
+	}
+	return w.emitPage(ctx, page)
+}
 
 // start determines the revision at which the watch starts. It reports whether to continue.
 func (w *watch) start(ctx context.Context) (more bool, err error) {
@@ -237,15 +257,18 @@ func (w *watch) emitPage(ctx context.Context, page *wire.ChangesPage) (more bool
 		}
 	}
 	w.next, w.skip = Revision(page.GetNext()), page.GetSkip()
+	return w.emitProgress(), nil
+}
+
+// emitProgress yields the progress event if one is due and the watch has reached its revision. It reports
+// whether the consumer wants to continue.
+func (w *watch) emitProgress() bool {
 	// Report no progress while a later revision is only partly yielded.
-	if w.progressDue && w.skip == 0 && w.next > w.progressRevision {
-		e := Event{Type: EventProgress, Revision: w.next - 1}
-		w.progressDue = false
-		if !w.yield(e, nil) {
-			return false, nil
-		}
+	if !w.progressDue || w.skip != 0 || w.next <= w.progressRevision {
+		return true
 	}
-	return true, nil
+	w.progressDue = false
+	return w.yield(Event{Type: EventProgress, Revision: w.next - 1}, nil)
 }
 
 // emit yields one change and reports whether the consumer wants to continue.
@@ -263,14 +286,16 @@ func (w *watch) emit(c *wire.Change, more bool) bool {
 	return true
 }
 
-// wait blocks until there may be new changes to yield. The last read, which reached the revision
-// seen, found no more.
-func (w *watch) wait(ctx context.Context, p *feed.Subscription, next *feed.Change, seen Revision) error {
-	// next.Since is checked too, because a restarted feed may not have heard of that revision again.
-	behindProgress := w.progressDue && w.progressRevision > seen
-	if p.Behind(seen) || seen < next.Since || behindProgress {
-		w.pause = syncx.Backoff(w.pause, base.FirstPause, base.MaxPause)
-		syncx.Sleep(ctx, w.pause) // The replica that was asked has not applied the revision yet.
+// backOff pauses for a replica that lags. It returns false if ctx has ended.
+func (w *watch) backOff(ctx context.Context) bool {
+	w.pause = syncx.Backoff(w.pause, base.FirstPause, base.MaxPause)
+	return syncx.Sleep(ctx, w.pause)
+}
+
+// wait blocks until there may be new events to yield. The watch has read all changes before next.
+func (w *watch) wait(ctx context.Context, next *feed.Change) error {
+	// The feed has not reached the progress event's revision, and wakes no watch for other keys.
+	if w.progressDue && w.backOff(ctx) {
 		return nil
 	}
 	w.pause = 0
@@ -288,8 +313,6 @@ func (w *watch) wait(ctx context.Context, p *feed.Subscription, next *feed.Chang
 	}
 	// Skip revisions with no change under the prefix, because the history may no longer reach back
 	// to the old position.
-	if at := p.QuietUntil(next); at > w.next {
-		w.next, w.skip = at, 0
-	}
+	w.next = max(w.next, w.subscription.QuietUntil(next))
 	return nil
 }

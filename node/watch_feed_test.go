@@ -1,8 +1,6 @@
 package node
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -11,7 +9,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/client/feed"
@@ -30,86 +27,67 @@ func silentFeed() (*watch, *feed.Subscription) {
 	rt.Cancel()
 	p.Next() // starts the poller, which exits at once and is not started again
 	rt.Tasks.Close()
-	return &watch{s: &Shard{n: &Node{rt: rt}}, g: &shardParts{feed: f, router: r}}, p
+	return &watch{s: &Shard{n: &Node{rt: rt}}, g: &shardParts{feed: f, router: r}, subscription: p}, p
 }
 
 // A watch that read from a replica behind the feed reads again instead of waiting for a change that
-// was already announced.
+// was already announced, even before the watch subscribed. Otherwise it would stay behind until its
+// history is compacted.
 func TestWatch_LooksAgainBehindTheFeed(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		w, p := silentFeed()
-		defer p.Leave()
-		w.g.feed.Reset(10, 0)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if err := w.wait(ctx, p, p.Next(), 9); err != nil {
-			t.Errorf("a look up to 9 when the feed has heard of 10: got %v, want another look at once", err)
+	w, p := silentFeed()
+	defer p.Leave()
+	w.g.feed.Changed([]byte("k"), 100)
+	w.g.feed.Passed(100)
+	later := w.g.feed.Join("q")
+	defer later.Leave()
+	for _, subscription := range []*feed.Subscription{p, later} {
+		for position, want := range map[Revision]bool{100: false, 101: true} {
+			w.next, _ = subscription.Unread(position)
+			if got := w.caughtUp(subscription.Next()); got != want {
+				t.Errorf("at revision %d when 100 was announced: got caught up %v, want %v", position, got, want)
+			}
 		}
-		if err := w.wait(ctx, p, p.Next(), 10); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("a look up to 10: got %v, want it to wait", err)
-		}
-	})
-}
-
-// A watch also reads again if the change was announced before the feed restarted. Otherwise it
-// would stay behind until its history is compacted.
-func TestWatch_LooksAgainBehindAFormerFeed(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		w, p := silentFeed()
-		defer p.Leave()
-		w.g.feed.Passed(100)
-		q := w.g.feed.Join("q")
-		defer q.Leave()
-		w.next = 100
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if err := w.wait(ctx, q, q.Next(), 99); err != nil {
-			t.Errorf("a look up to 99 when 100 was told: got %v, want another look", err)
-		}
-	})
+	}
 }
 
 // A watch skips no change if the local replica is removed after announcing part of a batch.
 func TestWatch_NoJumpOverATellingReplica(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		w, p := silentFeed()
-		defer p.Leave()
-		w.g.feed.Passed(100)
-		w.g.feed.Changed([]byte("k"), 101)
-		w.g.feed.Reset(0, 0)
-		w.next = 101
-		next := p.Next()
-		w.g.feed.Changed([]byte("k"), 104)
-		if err := w.wait(t.Context(), p, next, 100); err != nil || w.next != 101 {
-			t.Errorf("got %d and %v, want to go on at 101", w.next, err)
-		}
-	})
+	w, p := silentFeed()
+	defer p.Leave()
+	w.g.feed.Passed(100)
+	w.g.feed.Changed([]byte("k"), 101)
+	w.g.feed.Reset(0)
+	next := p.Next()
+	w.g.feed.Changed([]byte("k"), 104)
+	w.next, _ = p.Unread(101)
+	if w.next != 101 || w.caughtUp(next) {
+		t.Errorf("got %d and caught up %v, want a read at 101", w.next, w.caughtUp(next))
+	}
 }
 
 // A watch skips to the revision that woke it only if nothing under its prefix can have changed
-// earlier. A newly opened local replica that lags behind the feed prevents the skip.
+// earlier, also after a local replica has opened that lags behind the feed.
 func TestWatch_NoJumpOverWhatAReplicaLacks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		change := func(r uint64) *wire.ChangesPage {
 			return &wire.ChangesPage{Next: r + 1, Changes: []*wire.Change{{Revision: r, Record: &fsmpb.Record{Key: []byte("k")}}}}
 		}
-		for _, c := range []struct {
-			seen, want fsm.Revision // up to where the watch has looked, and where it is to go on
-		}{{90, 91}, {100, 200}} {
-			w, p := silentFeed()
-			w.g.feed.ApplyPage(change(100))
-			w.g.feed.Reset(0, 90) // a replica has opened with what was up to there
-			w.next = c.seen + 1
-			next := p.Next()
-			time.AfterFunc(time.Millisecond, func() { w.g.feed.ApplyPage(change(200)) })
-			if err := w.wait(t.Context(), p, next, c.seen); err != nil || w.next != c.want {
-				t.Errorf("after a look up to %d: got %d and %v, want to go on at %d", c.seen, w.next, err, c.want)
-			}
-			p.Leave()
+		w, p := silentFeed()
+		defer p.Leave()
+		w.g.feed.ApplyPage(change(100))
+		w.g.feed.Reset(90) // a replica has opened with what was up to there
+		next := p.Next()
+		w.next, _ = p.Unread(91)
+		if w.next != 100 || w.caughtUp(next) {
+			t.Errorf("after a look up to 90: got %d and caught up %v, want a read at 100", w.next, w.caughtUp(next))
+		}
+		w.next = 101
+		time.AfterFunc(time.Millisecond, func() { w.g.feed.ApplyPage(change(200)) })
+		if err := w.wait(t.Context(), next); err != nil || w.next != 200 {
+			t.Errorf("after a look up to 100: got %d and %v, want to go on at 200", w.next, err)
 		}
 	})
 }

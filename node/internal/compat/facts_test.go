@@ -28,6 +28,9 @@ const (
 	// In this release, all shards of an owner have the same successor.
 	lastWithOneSuccessor = "0.8.0"
 
+	// A replica of this release ignores the limit of a watch's read.
+	lastWithUnlimitedReads = "0.9.0"
+
 	// An upgrade from this release or a later release can be rolled back without MaxFormat.
 	firstWithDefaultRollback = "0.6.0"
 )

@@ -101,6 +101,8 @@ type ClientInspector interface {
 	BackgroundReleases() int64
 	// BlockRelease makes every release of a *node.Run wait until free is called.
 	BlockRelease(run any) (free func())
+	// ScannedByWatches counts the revisions of the shard that the reads of watches on this node have covered.
+	ScannedByWatches(shard int) uint64
 	// WatchedPrefixes counts the key prefixes of the shard that watches on this node wait for.
 	WatchedPrefixes(shard int) int
 	// PutUnknownField sends the shard's owner a Put with a field from a later version.

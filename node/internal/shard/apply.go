@@ -14,7 +14,7 @@ func (rep *Replica) Opened(m *fsm.Machine) {
 	rep.machine.Store(m)
 	rep.noteFormat(m.Version())
 	// This replica may have changes that the replica which served the watches so far lacks.
-	rep.local.feed.Reset(0, m.Revision())
+	rep.local.feed.Reset(m.Revision())
 	rep.leaderChanged()
 }
 
@@ -28,7 +28,7 @@ func (rep *Replica) Applied(m *fsm.Machine, as []fsm.Applied) {
 	// comes first, or a watch that a later change wakes would skip the revision.
 	complete := m.Complete()
 	if slices.ContainsFunc(as, func(a fsm.Applied) bool { return a.Completed }) {
-		rep.local.feed.Reset(0, complete)
+		rep.local.feed.Reset(complete)
 	}
 	for _, a := range as {
 		if a.Claim != nil && a.Claim.Accepted {
@@ -81,7 +81,7 @@ func (rep *Replica) Restored(m *fsm.Machine) {
 	}
 	rep.promises.Restore(m)
 	rep.noteFormat(m.Version())
-	rep.local.feed.Reset(0, m.Revision())
+	rep.local.feed.Reset(m.Revision())
 	rep.lastClaim.firstSeen(m.Claim().Token, rep.now())
 	rep.local.SetHint(m.Claim().Node)
 	rep.ownersChanged.Notify()

@@ -15,8 +15,8 @@ type Feed interface {
 	// Passed reports that every change up to the revision has been reported.
 	Passed(upTo fsm.Revision)
 	// Reset reports that changes up to upTo may have gone unreported, or that the replica has gone
-	// into or out of sync. remote is a revision known only from other replicas, or 0.
-	Reset(remote, upTo fsm.Revision)
+	// into or out of sync.
+	Reset(upTo fsm.Revision)
 }
 
 // Workers are the callbacks of Own. A handover waits for them.

@@ -49,7 +49,7 @@ func (local *Local) StopReplica(rep *Replica) error {
 		o.End(base.ErrLost)
 	}
 	close(rep.removed)
-	local.feed.Reset(0, 0) // Watches now ask other replicas.
+	local.feed.Reset(0) // Watches now ask other replicas.
 	return local.raft.Stop(local.ID)
 }
 

@@ -52,7 +52,7 @@ func (rep *Replica) updateSyncState() {
 	}
 	outOfSync := !rep.hasCaughtUp.Load() || !rep.isVoter.Load() || silent()
 	if rep.outOfSync.Swap(outOfSync) != outOfSync {
-		rep.local.feed.Reset(0, 0)
+		rep.local.feed.Reset(0)
 	}
 }
 

@@ -3469,6 +3469,7 @@ type ChangesRequest struct {
 	KeysOnly      bool                   `protobuf:"varint,6,opt,name=keys_only,json=keysOnly,proto3" json:"keys_only,omitempty"`
 	Wait          int64                  `protobuf:"varint,7,opt,name=wait,proto3" json:"wait,omitempty"`   // nanoseconds to wait for the first one
 	Relay         bool                   `protobuf:"varint,8,opt,name=relay,proto3" json:"relay,omitempty"` // a node without a replica in sync may pass it on, once; 0.1.0 does not
+	Limit         uint32                 `protobuf:"varint,9,opt,name=limit,proto3" json:"limit,omitempty"` // if not 0, end the page with the revision of so many changes; releases up to 0.9.0 ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3557,6 +3558,13 @@ func (x *ChangesRequest) GetRelay() bool {
 		return x.Relay
 	}
 	return false
+}
+
+func (x *ChangesRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
 }
 
 type ChangesReply struct {
@@ -4503,7 +4511,7 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x18.oarlock.wire.v1.OutcomeR\aoutcome\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x04R\aapplied\x12\x1a\n" +
 	"\bunsteady\x18\x03 \x01(\bR\bunsteady\x12\x12\n" +
-	"\x04busy\x18\x04 \x01(\bR\x04busy\"\xde\x01\n" +
+	"\x04busy\x18\x04 \x01(\bR\x04busy\"\xf4\x01\n" +
 	"\x0eChangesRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\rR\x05shard\x12\x16\n" +
@@ -4512,7 +4520,8 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x04skip\x18\x05 \x01(\rR\x04skip\x12\x1b\n" +
 	"\tkeys_only\x18\x06 \x01(\bR\bkeysOnly\x12\x12\n" +
 	"\x04wait\x18\a \x01(\x03R\x04wait\x12\x14\n" +
-	"\x05relay\x18\b \x01(\bR\x05relay\"t\n" +
+	"\x05relay\x18\b \x01(\bR\x05relay\x12\x14\n" +
+	"\x05limit\x18\t \x01(\rR\x05limit\"t\n" +
 	"\fChangesReply\x122\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x18.oarlock.wire.v1.OutcomeR\aoutcome\x120\n" +
 	"\x04page\x18\x02 \x01(\v2\x1c.oarlock.wire.v1.ChangesPageR\x04page\"\xcb\x02\n" +

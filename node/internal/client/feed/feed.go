@@ -45,39 +45,20 @@ type Feed struct {
 	retries    retry.Queue[struct{}] // of the watches that reach no replica
 	// Watches counts the running watches.
 	Watches base.Quota
+	// Scanned counts the revisions that the reads of watches have covered. Only tests use it.
+	Scanned atomic.Uint64
 
 	mu      sync.Mutex // guards the fields below
 	m       map[string]*Subscription
 	lengths map[int]int // number of prefixes in m, by prefix length
-	// remoteRevision is the revision up to which remote replicas have reported changes and waiters
-	// have been woken for them. A watcher's read must reach this revision.
-	remoteRevision fsm.Revision
 	// announced is the revision up to which every change, whether learned locally or remotely, has
 	// been announced to its waiters.
 	announced    fsm.Revision
 	maxAnnounced fsm.Revision // highest revision of any announced change
-	running      bool
-}
-
-// Subscription holds the waiters for one prefix.
-type Subscription struct {
-	f       *Feed
-	prefix  string
-	next    *Change      // replaced when the change arrives
-	waiters atomic.Int64 // changed only under the feed's mutex
-	group   watchGroup
-}
-
-// Change represents the next change under a prefix. Nothing under the prefix changes between its
-// two revisions, both exclusive.
-type Change struct {
-	Done  chan struct{} // closed when the change arrives
-	Since fsm.Revision
-	at    fsm.Revision // set before the channel is closed
-}
-
-func newNextChange(since fsm.Revision) *Change {
-	return &Change{Done: make(chan struct{}), Since: since}
+	changes      uint64       // number of announced changes
+	// unreported is not zero while announceUnreported runs. The local replica has reached that revision.
+	unreported fsm.Revision
+	running    bool // pollRemote runs
 }
 
 // New returns the feed of the shard of r.
@@ -95,123 +76,50 @@ func (f *Feed) Tracked() int {
 	return len(f.m) + len(f.lengths)
 }
 
-// Join registers a waiter, which must leave when it is done. A waiter takes the next change, reads
-// the history, checks whether that read was behind the feed, and only then waits.
-func (f *Feed) Join(prefix string) *Subscription {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	w := f.m[prefix]
-	if w == nil {
-		w = &Subscription{f: f, prefix: prefix, next: newNextChange(max(f.announced, f.maxAnnounced))}
-		w.group.atGate.Init()
-		f.m[prefix] = w
-		f.lengths[len(prefix)]++
-	}
-	w.waiters.Add(1)
-	return w
-}
-
-// Next returns the next change under the prefix, and starts polling a remote replica if
-// necessary.
-func (w *Subscription) Next() *Change {
-	f := w.f
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.local.OutOfSync() && !f.running {
-		f.remoteRevision = 0
-		// The goroutine stops when there are no waiters, the local replica is in sync, or the node
-		// ends.
-		f.running = f.rt.Tasks.Go(f.pollRemote)
-	}
-	return w.next
-}
-
-// Behind reports whether the feed knows of changes after r, the revision that a read reached. That
-// happens when the read was served by a different replica.
-func (w *Subscription) Behind(r fsm.Revision) bool {
-	w.f.mu.Lock()
-	defer w.f.mu.Unlock()
-	return r < w.f.remoteRevision
-}
-
-// QuietUntil returns the first revision after next.since at which something under the prefix may
-// have changed.
-func (w *Subscription) QuietUntil(next *Change) fsm.Revision {
-	w.f.mu.Lock()
-	defer w.f.mu.Unlock()
-	if next == w.next {
-		return w.f.announced + 1
-	}
-	return next.at
-}
-
-// Leave ends the subscription.
-func (w *Subscription) Leave() {
-	f := w.f
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if left := w.waiters.Add(-1); left > 0 {
-		if left == minGroupSize-1 {
-			w.group.clear()
-		}
-		return
-	}
-	delete(f.m, w.prefix)
-	f.lengths[len(w.prefix)]--
-	if f.lengths[len(w.prefix)] == 0 {
-		delete(f.lengths, len(w.prefix))
-	}
-}
-
-// wakeLocked wakes the waiters for a change at the given revision. A waiter that reads afterward
-// must see all changes up to since.
-func (w *Subscription) wakeLocked(at, since fsm.Revision) {
-	w.next.at = at
-	close(w.next.Done)
-	w.next = newNextChange(since)
-}
-
 // Changed wakes the waiters whose prefix matches key, which changed at the given revision. It never
 // blocks.
 func (f *Feed) Changed(key []byte, at fsm.Revision) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.changedLocked(key, at)
+	if !f.postponeLocked(at) {
+		f.changedLocked(key, at)
+	}
 }
 
 func (f *Feed) changedLocked(key []byte, at fsm.Revision) {
-	f.maxAnnounced = max(f.maxAnnounced, at)
-	if at < f.remoteRevision { // The local replica is catching up, and the waiters have already read further.
+	if at <= f.announced { // Another replica has reported the change first.
 		return
 	}
+	f.announced = at - 1 // Every source reports in order and without gaps.
+	f.maxAnnounced = max(f.maxAnnounced, at)
+	f.changes++
 	for n := range f.lengths {
 		if n > len(key) {
 			continue
 		}
 		if w := f.m[string(key[:n])]; w != nil {
-			w.wakeLocked(at, max(f.announced, f.maxAnnounced))
+			w.wakeLocked(at, at)
 		}
 	}
 }
 
-// Reset wakes every waiter. It is used when the keys that changed up to the given revision are
-// unknown, apart from those already announced.
-func (f *Feed) Reset(heard, upTo fsm.Revision) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.remoteRevision = max(f.remoteRevision, heard)
-	at := f.announced + 1
-	f.announced = max(f.announced, upTo)
-	for _, w := range f.m {
-		w.wakeLocked(at, max(f.announced, f.maxAnnounced))
-	}
-}
-
-// Passed records that every change up to r has been announced.
+// Passed records that the local replica has reported every change up to r.
 func (f *Feed) Passed(r fsm.Revision) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.announced = max(f.announced, r)
+	if !f.postponeLocked(r) {
+		f.announced = max(f.announced, r)
+	}
+}
+
+// announceUnknown wakes every waiter, because any key may have changed up to the given revision.
+func (f *Feed) announceUnknown(upTo fsm.Revision) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, w := range f.m {
+		w.wakeLocked(f.announced+1, upTo)
+	}
+	f.announced = max(f.announced, upTo)
 }
 
 // stopIfIdle reports whether remote polling should stop, because there are no waiters or the local
@@ -226,10 +134,11 @@ func (f *Feed) stopIfIdle() bool {
 	return true
 }
 
-// pollRemote repeatedly polls a replica for the keys that have changed.
-func (f *Feed) pollRemote() {
+// pollRemote repeatedly polls a replica for the keys that have changed. It begins at the revision
+// from, or at the present if from is zero.
+func (f *Feed) pollRemote(from uint64) {
 	ctx := f.rt.Ctx
-	from, skip := uint64(0), uint32(0) // The position is not known yet.
+	var skip uint32
 	attempt := NewAdaptiveTimeout(feedAttemptTimeout, f.rt.MaxAttemptTimeout())
 	changedAt := time.Now()
 	for !f.stopIfIdle() && ctx.Err() == nil {
@@ -244,7 +153,7 @@ func (f *Feed) pollRemote() {
 			syncx.Sleep(ctx, base.MaxPause)
 		case from == 0 || page.GetCompacted() != 0:
 			from, skip = page.GetRevision()+1, 0
-			f.Reset(fsm.Revision(page.GetRevision()), fsm.Revision(page.GetRevision()))
+			f.announceUnknown(fsm.Revision(page.GetRevision()))
 		default:
 			f.ApplyPage(page)
 			if len(page.GetChanges()) > 0 || page.GetNext() != from {
@@ -267,17 +176,13 @@ func (f *Feed) gather(ctx context.Context, page *wire.ChangesPage) {
 	}
 }
 
-// ApplyPage announces a page of changes that another node has sent.
+// ApplyPage announces a page of changes, which must begin no later than the first revision
+// that has not been announced.
 func (f *Feed) ApplyPage(page *wire.ChangesPage) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, c := range page.GetChanges() {
 		f.changedLocked(c.GetRecord().GetKey(), fsm.Revision(c.GetRevision()))
 	}
-	heard := fsm.Revision(page.GetNext()) - 1
-	if page.GetSkip() > 0 {
-		heard++ // Part of the next revision was included.
-	}
-	f.remoteRevision = max(f.remoteRevision, heard)
 	f.announced = max(f.announced, fsm.Revision(page.GetNext())-1)
 }

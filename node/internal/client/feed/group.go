@@ -62,31 +62,30 @@ type sharedPage struct {
 	unread int // watches that may still want the page
 }
 
-// Read returns the next page of changes for a watch of the subscription's prefix, and the change to
-// wait for after that page. It retries until ctx ends, and the watches that reach no replica share a
-// probe. If shared is true, other watches use the same changes, and the caller must copy what it
-// hands out.
-func (w *Subscription) Read(ctx context.Context, q *wire.ChangesRequest, attempt *AdaptiveTimeout) (page *wire.ChangesPage, next *Change, shared bool, err error) {
+// Read returns the next page of changes for a watch of the subscription's prefix. It retries until
+// ctx ends, and the watches that reach no replica share a probe. If shared is true, other watches use
+// the same changes, and the caller must copy what it hands out.
+func (w *Subscription) Read(ctx context.Context, q *wire.ChangesRequest, attempt *AdaptiveTimeout) (page *wire.ChangesPage, shared bool, err error) {
 	place := w.f.retries.Begin(struct{}{})
 	defer place.End()
 	for {
-		next = w.Next()
 		start := time.Now()
-		page, shared, err = w.readOnce(ctx, next, q, attempt.Limit)
+		page, shared, err = w.readOnce(ctx, q, attempt.Limit)
 		attempt.Observe(err, time.Since(start))
 		if err == nil && ctx.Err() == nil {
 			place.Accepted()
-			return page, next, shared, nil
+			w.f.Scanned.Add(max(page.GetNext(), q.GetFrom()) - q.GetFrom())
+			return page, shared, nil
 		}
 		// No replica is reachable, or the page is large and the network is slow.
 		if err := place.Wait(ctx, base.MaxPause, nil); err != nil {
-			return nil, nil, false, err
+			return nil, false, err
 		}
 	}
 }
 
-// readOnce is one attempt of Read. next must have been taken before the call.
-func (w *Subscription) readOnce(ctx context.Context, next *Change, q *wire.ChangesRequest, limit time.Duration) (page *wire.ChangesPage, shared bool, err error) {
+// readOnce is one attempt of Read.
+func (w *Subscription) readOnce(ctx context.Context, q *wire.ChangesRequest, limit time.Duration) (page *wire.ChangesPage, shared bool, err error) {
 	watches := int(w.waiters.Load())
 	if watches < minGroupSize {
 		page, err = w.f.Changes(ctx, q, limit)
@@ -112,9 +111,6 @@ func (w *Subscription) readOnce(ctx context.Context, next *Change, q *wire.Chang
 		return nil, false, errSharedRead
 	}
 	page = p.rest(q.GetFrom())
-	if page.GetNext() > q.GetFrom() { // The page may be old. Do not wait if more is known to follow.
-		page.Revision = max(page.GetRevision(), uint64(next.Since))
-	}
 	n := len(page.GetChanges())
 	cost := turnCost + time.Duration(n)*eventCost + time.Duration(p.bytes/max(len(p.page.GetChanges()), 1)*n>>10)*kibCost
 	if mine {

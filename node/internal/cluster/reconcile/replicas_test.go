@@ -28,7 +28,7 @@ type blockingFeed struct {
 	resume chan struct{}
 }
 
-func (f *blockingFeed) Reset(fsm.Revision, fsm.Revision) {
+func (f *blockingFeed) Reset(fsm.Revision) {
 	if !f.used.Swap(true) {
 		<-f.resume
 	}

@@ -23,6 +23,7 @@ type worker struct {
 	features features
 	soak     soak
 	database database
+	watches  watches
 }
 
 type lockID struct {
@@ -76,6 +77,8 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 		return protocol.Reply{Number: uint64(answer.Code)}, nil
 	case "loop":
 		return r, runLoop(n, q)
+	case "watch", "watched":
+		return w.watches.do(n, q)
 	case "sync-tasks":
 		return r, syncTasks(ctx, n, q)
 	case "verify", "last-verified", "get-limits":

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/oarlock/oarlock/fsm"
@@ -15,8 +16,9 @@ func Changes(m *fsm.Machine, q *wire.ChangesRequest) *wire.ChangesPage {
 		r := uint64(m.Revision())
 		return &wire.ChangesPage{Next: r + 1, Revision: r}
 	}
+	limit := int(min(cmp.Or(q.GetLimit(), PageRecords), PageRecords))
 	var compacted *fsm.CompactedError
-	page, err := m.Changes(fsm.ChangesQuery{Prefix: q.GetPrefix(), From: fsm.Revision(q.GetFrom()), Skip: q.GetSkip(), Limit: PageRecords, Bytes: PageBytes, KeysOnly: q.GetKeysOnly()})
+	page, err := m.Changes(fsm.ChangesQuery{Prefix: q.GetPrefix(), From: fsm.Revision(q.GetFrom()), Skip: q.GetSkip(), Limit: limit, Bytes: PageBytes, KeysOnly: q.GetKeysOnly()})
 	switch {
 	case errors.As(err, &compacted):
 		return &wire.ChangesPage{Revision: uint64(m.Revision()), Compacted: uint64(compacted.Oldest)}
