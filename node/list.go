@@ -70,6 +70,9 @@ func (e *CompactedError) Unwrap() error { return ErrCompacted }
 // Records are fetched in pages of at most 1,000 records or 1 MiB while the listing is read, so ctx
 // must stay active until then.
 //
+// List steps over recently deleted keys. To take and delete the first record again and again, as from a
+// queue, pass the last key in [ListOptions.From].
+//
 // List returns [ErrCompacted] if the revision is older than the retained history. It can also fail
 // with [ErrNoQuorum], [ErrInvalid] or [ErrClosed].
 func (s *Shard) List(ctx context.Context, prefix string, o *ListOptions) (*Listing, error) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/entity"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // A location says where a key belongs.
@@ -87,12 +88,12 @@ func (c *call) findEntities(key string) (found []string, _ error) {
 	ctx, cancel := context.WithTimeout(c.ctx(), c.patience())
 	defer cancel()
 	kinds, failure := entity.Kinds(ctx, c.node)
-	for _, kind := range kinds {
-		info, err := entity.Inspect(ctx, c.node, kind.Name, key)
+	infos, errs := syncx.TryMap(kinds, func(kind entity.KindInfo) (entity.Info, error) { return entity.Inspect(ctx, c.node, kind.Name, key) })
+	for i, info := range infos {
 		if info.Exists || !info.Alarm.IsZero() {
-			found = append(found, kind.Name)
-		} else if !isAbsent(err) {
-			failure = cmp.Or(failure, err)
+			found = append(found, kinds[i].Name)
+		} else if !isAbsent(errs[i]) {
+			failure = cmp.Or(failure, errs[i])
 		}
 	}
 	return found, failure
@@ -103,11 +104,12 @@ func (c *call) findTasks(key string) (found []taskView, _ error) {
 	ctx, cancel := context.WithTimeout(c.ctx(), c.patience())
 	defer cancel()
 	sets, failure := c.listTaskSets(ctx)
-	for _, set := range sets {
-		if task, err := c.readTask(ctx, set, key); task.Exists() {
+	tasks, errs := syncx.TryMap(sets, func(set TaskSet) (taskView, error) { return c.readTask(ctx, set, key) })
+	for i, task := range tasks {
+		if task.Exists() {
 			found = append(found, task)
-		} else if !isAbsent(err) {
-			failure = cmp.Or(failure, err)
+		} else if !isAbsent(errs[i]) {
+			failure = cmp.Or(failure, errs[i])
 		}
 	}
 	return found, failure

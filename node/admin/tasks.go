@@ -11,6 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
@@ -131,13 +132,15 @@ func (c *call) storedTasks(set string) (Page[Task], error) {
 func (c *call) markPaused(set string, tasks []Task) {
 	ctx, cancel := context.WithTimeout(c.ctx(), c.patience())
 	defer cancel()
-	var paused map[string]bool
-	for i, t := range tasks {
-		if i == 0 || t.Shard != tasks[i-1].Shard {
-			paused, _ = taskstore.New(c.node, set).PausedKeys(ctx, c.node.ShardAt(t.Shard)) // The holder's state remains.
+	shards := slices.CompactFunc(slices.Clone(tasks), func(a, b Task) bool { return a.Shard == b.Shard })
+	syncx.Each(shards, func(_ int, first Task) {
+		paused, _ := taskstore.New(c.node, set).PausedKeys(ctx, c.node.ShardAt(first.Shard)) // The holder's state remains.
+		for i := range tasks {
+			if t := &tasks[i]; t.Shard == first.Shard {
+				t.Paused = paused[string(t.Key)]
+			}
 		}
-		tasks[i].Paused = paused[string(t.Key)]
-	}
+	})
 }
 
 // merge adds the tasks in the range of q to a page. Only their holders know these tasks.

@@ -1,6 +1,7 @@
 package cron
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // Status describes a schedule. Times are in UTC.
@@ -67,47 +69,53 @@ func List(ctx context.Context, n *node.Node) ([]Status, error) {
 	if n == nil {
 		return nil, invalid("node", nil, "pass the result of node.Open")
 	}
-	var (
-		all   []Status
-		first error
-	)
-	note := func(err error) {
-		if err != nil && first == nil {
-			first = fmt.Errorf("list schedules: %w", err)
-		}
+	shards := slices.Collect(n.Shards())
+	if len(shards) == 0 { // Reading shard 1 waits until the node has joined a cluster and knows its shards.
+		shards = append(shards, n.ShardAt(1))
 	}
-	// Reading shard 1 waits until the node has joined a cluster and knows the number of shards.
-	for id := 1; id == 1 || id <= len(slices.Collect(n.Shards())); id++ {
-		names, err := scheduleNames(ctx, n.ShardAt(id))
-		note(err)
-		for _, name := range names {
-			snap, err := storeIn(n, n.ShardAt(id), name).read(ctx)
-			note(err)
-			if err == nil && snap.state != nil {
+	found, errs := syncx.TryMap(shards, func(s *node.Shard) ([]Status, error) { return listShard(ctx, n, s) })
+	if len(slices.Collect(n.Shards())) > len(shards) {
+		return List(ctx, n)
+	}
+	all := slices.Concat(found...)
+	slices.SortFunc(all, func(a, b Status) int { return strings.Compare(a.Name, b.Name) })
+	if err := cmp.Or(errs...); err != nil {
+		return all, fmt.Errorf("list schedules: %w", err)
+	}
+	return all, nil
+}
+
+// listShard returns the readable schedules of a shard from one listing, and the first error.
+func listShard(ctx context.Context, n *node.Node, s *node.Shard) (all []Status, first error) {
+	list, err := s.List(ctx, keyPrefix, nil)
+	if err != nil {
+		return nil, err
+	}
+	var (
+		current string // the escaped name of the schedule in snap
+		snap    snapshot
+		damage  error
+	)
+	for rec, err := range list.All() {
+		if err != nil {
+			return all, cmp.Or(first, err)
+		}
+		escaped, key, _ := strings.Cut(strings.TrimPrefix(rec.Key, keyPrefix), "/")
+		if escaped != current {
+			current = escaped
+			snap = snapshot{}
+			damage = nil
+		}
+		damage = cmp.Or(damage, snap.add(key, rec))
+		// The state sorts after the clocks, so it completes the schedule.
+		if name, err := url.PathUnescape(escaped); err == nil && key == stateKey {
+			first = cmp.Or(first, damage)
+			if damage == nil {
 				all = append(all, snap.status(n, name))
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b Status) int { return strings.Compare(a.Name, b.Name) })
 	return all, first
-}
-
-func scheduleNames(ctx context.Context, s *node.Shard) ([]string, error) {
-	list, err := s.List(ctx, keyPrefix, &node.ListOptions{KeysOnly: true})
-	if err != nil {
-		return nil, err
-	}
-	var names []string
-	for rec, err := range list.All() {
-		if err != nil {
-			return names, err
-		}
-		escaped, key, _ := strings.Cut(strings.TrimPrefix(rec.Key, keyPrefix), "/")
-		if name, err := url.PathUnescape(escaped); err == nil && key == stateKey {
-			names = append(names, name)
-		}
-	}
-	return names, nil
 }
 
 func (s *snapshot) status(n *node.Node, name string) Status {

@@ -97,11 +97,7 @@ func newStore(n *node.Node, name string) (store, error) {
 	if name == "" || len(name) > maxName || !utf8.ValidString(name) {
 		return store{}, invalid("name", fmt.Sprintf("%q", name), "use 1 to 200 bytes of UTF-8")
 	}
-	return storeIn(n, n.Shard(name), name), nil
-}
-
-func storeIn(n *node.Node, s *node.Shard, name string) store {
-	return store{node: n, shard: s, prefix: keyPrefix + url.PathEscape(name) + "/"}
+	return store{node: n, shard: n.Shard(name), prefix: keyPrefix + url.PathEscape(name) + "/"}, nil
 }
 
 // jobName returns the name of the RunOnce job that every attempt holds.

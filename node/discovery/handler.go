@@ -1,6 +1,7 @@
 package discovery
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 const (
@@ -123,9 +125,13 @@ func (h *handler) readAll(ctx context.Context, tags map[string]string) (map[stri
 	if len(shards) == 0 {
 		return nil, fmt.Errorf("%w: the node has not joined a cluster", node.ErrNoQuorum)
 	}
+	listings, errs := syncx.TryMap(shards, func(s *node.Shard) (*node.Listing, error) { return s.List(ctx, keyPrefix, nil) })
+	if err := cmp.Or(errs...); err != nil {
+		return nil, err
+	}
 	tables := map[string]*table{}
-	for _, shard := range shards {
-		if _, err := read(ctx, shard, keyPrefix, tags, tables); err != nil {
+	for _, listing := range listings {
+		if err := addListed(listing, tags, tables); err != nil {
 			return nil, err
 		}
 	}
@@ -138,9 +144,13 @@ func read(ctx context.Context, shard *node.Shard, prefix string, tags map[string
 	if err != nil {
 		return 0, err
 	}
+	return listing.Revision, addListed(listing, tags, tables)
+}
+
+func addListed(listing *node.Listing, tags map[string]string, tables map[string]*table) error {
 	for record, err := range listing.All() {
 		if err != nil {
-			return 0, err
+			return err
 		}
 		name, _, _ := strings.Cut(strings.TrimPrefix(record.Key, keyPrefix), "/")
 		t := tables[name]
@@ -152,7 +162,7 @@ func read(ctx context.Context, shard *node.Shard, prefix string, tags map[string
 			tables[name] = t
 		}
 	}
-	return listing.Revision, nil
+	return nil
 }
 
 // serveJSON adapts a route that accepts the given query parameters. Other parameters are refused,

@@ -147,13 +147,15 @@ func findOverdue(ctx context.Context, shard *node.Shard, keys keyspace.Space, du
 		}
 	}
 	for from, next := keys.Index(), ""; from != ""; from, next = next, "" {
+		read := 0
 		for r, err := range records(ctx, shard, from, endOf(keys.Index()), overduePage) {
+			read++
 			if err != nil || len(due) == maxOverdue {
 				return err
 			}
 			if w, ok := keys.ParseWake(r.Key); ok && w.At <= limit {
 				due[w.Key] = cmp.Or(due[w.Key], w.At)
-			} else if ok {
+			} else if ok && read%overduePage == 0 { // The rest of a page may have further buckets, and costs no round trip.
 				next = max(keys.Wake(keyspace.Wake{Bucket: w.Bucket + 1}), r.Key+"\x00")
 				break
 			}

@@ -3,10 +3,12 @@ package metrics
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
@@ -36,20 +38,20 @@ func poolSource() *source {
 			partitions.sample(held, plan.Name, "held"), partitions.sample(unassigned, plan.Name, "unassigned"),
 			partitions.sample(float64(len(plan.Partitions))-held-unassigned, plan.Name, "moving"))
 	}
-	read := func(ctx context.Context, n *node.Node) (samples []prometheus.Metric, failures error) {
-		names, failures := pool.Names(ctx, n)
-		for _, name := range names {
+	read := func(ctx context.Context, n *node.Node) ([]prometheus.Metric, error) {
+		names, err := pool.Names(ctx, n)
+		samples, errs := syncx.TryMap(names, func(name string) ([]prometheus.Metric, error) {
 			planner, err := pool.PlannerOf(ctx, n, name)
-			if err == nil && (planner == "" || planner == n.ID()) {
-				var plan pool.Plan
-				plan, err = pool.Describe(ctx, n, name)
-				if err == nil {
-					samples = append(samples, describe(plan)...)
-				}
+			if err != nil || planner != "" && planner != n.ID() {
+				return nil, err
 			}
-			failures = errors.Join(failures, err)
-		}
-		return samples, failures
+			plan, err := pool.Describe(ctx, n, name)
+			if err != nil {
+				return nil, err
+			}
+			return describe(plan), nil
+		})
+		return slices.Concat(samples...), errors.Join(append(errs, err)...)
 	}
 	return &source{name: "pools", families: []family{partitions, workers, load, imbalance}, read: read}
 }
