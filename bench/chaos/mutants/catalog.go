@@ -63,6 +63,16 @@ func leaseMutants() []mutant {
 		testPkg: "node/internal/scenario/ownership", run: "TestHandOver_NoticeIsNotReused", check: "the former ownership",
 		from: "ended != 0 && ended == last.Token",
 		to:   "ended != 0",
+	}, {
+		name: "kept-members-outlive-change", pkg: "node/internal/raft",
+		testPkg: "node/internal/raft", run: "TestDragonboat_CompletesAReadWithARemovedVoter", check: "counts as a confirmation",
+		from: "kept != nil && kept.lastChange == lastChange",
+		to:   "kept != nil",
+	}, {
+		name: "members-are-kept-during-change", pkg: "node/internal/raft",
+		testPkg: "node/internal/raft", run: "TestHost_View_DuringChange", check: "the view is stale",
+		from: "passed || info.change == lastChange",
+		to:   "passed || info.change <= lastChange",
 	}}
 }
 

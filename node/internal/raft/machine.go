@@ -48,6 +48,7 @@ type machine struct {
 
 	receiving syncx.Mutex // held while a chunk of a snapshot is stored
 
+	given    atomic.Uint64             // the last index that Update has received
 	calls    atomic.Int32              // in progress, of those that an apply worker makes or waits for
 	applying atomic.Pointer[time.Time] // when the update in progress began, or nil
 	applySem chan struct{}             // holds a token while held entries are applied
@@ -85,6 +86,7 @@ func newMachine(inner sm.IOnDiskStateMachine, id Replica, log *raftlog.Log, appl
 func (m *machine) Update(entries []sm.Entry) ([]sm.Entry, error) {
 	m.calls.Add(1)
 	defer m.calls.Add(-1)
+	m.given.Store(entries[len(entries)-1].Index)
 	needs := min(entries[len(entries)-1].Index, m.log.CommittedAlone(m.id.Shard, m.id.ID))
 	durable := needs <= m.durable()
 	u := newHeldUpdate(entries, needs)

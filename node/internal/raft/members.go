@@ -169,7 +169,7 @@ func (h *Host) Voters(shard uint64) map[uint64]string {
 	if h.closed || h.replicas[shard] == nil {
 		return nil
 	}
-	return h.infoLocked(shard).Replicas
+	return h.infoLocked(shard).voters
 }
 
 // Alone reports whether the replica here is the group's only voter, according to the log as applied

@@ -32,7 +32,7 @@ func (h *Host) InSyncAt(shard, replica, term uint64) time.Time {
 }
 
 // View returns what Raft currently publishes about the shard, for a confirmation. It is expensive
-// for a group with many voters.
+// for a group with many voters while its members change.
 func (h *Host) View(shard uint64) owner.View { return h.ViewAfter(shard, owner.View{}) }
 
 // ViewAfter is View for the end of a confirmation. It has the last change of members whenever before
@@ -42,7 +42,7 @@ func (h *Host) ViewAfter(shard uint64, before owner.View) owner.View {
 	defer h.mu.RUnlock()
 	v := h.leadsLocked(shard)
 	if v.Self && (before.Change != 0 || !h.replicas[shard].size.small(v.Term)) {
-		v.Change = h.infoLocked(shard).ConfigChangeIndex
+		v.Change = h.infoLocked(shard).change
 	}
 	return v
 }
@@ -73,13 +73,37 @@ func (h *Host) leadsLocked(shard uint64) owner.View {
 // matter.
 const manyVoters = 4
 
-// infoLocked returns what dragonboat publishes about the shard's replica here. The query scans all
-// shards, so small groups that are not changing avoid it.
-func (h *Host) infoLocked(shard uint64) dragonboat.ShardInfo {
+// keptInfo is what dragonboat published once it had applied every change of members up to the index lastChange.
+type keptInfo struct {
+	change     uint64
+	voters     map[uint64]string
+	lastChange uint64
+}
+
+// infoLocked returns the members that dragonboat publishes for the shard, which must have a replica here.
+//
+// The query copies the descriptions of all shards, so its result is kept until the log has a further
+// change of members. A kept result is never stale, because dragonboat saves an entry or a snapshot in
+// the log before it applies it. A result that was kept for some time instead could hide a change during a
+// confirmation.
+func (h *Host) infoLocked(shard uint64) *keptInfo {
+	s := h.replicas[shard]
+	lastChange := h.c.Log.LastChange(shard, s.replica)
+	if kept := s.info.Load(); kept != nil && kept.lastChange == lastChange {
+		return kept
+	}
+	// lastChange may also be a rejected change, a snapshot, or the end of the log at a restart. Dragonboat
+	// applies entries in order, so a later entry shows that it has passed that index.
+	passed := s.machine.given.Load() > lastChange
+	info := &keptInfo{lastChange: lastChange}
 	for _, i := range h.nh.GetNodeHostInfo(dragonboat.NodeHostInfoOption{SkipLogInfo: true}).ShardInfoList {
 		if i.ShardID == shard {
-			return i
+			info.change = i.ConfigChangeIndex
+			info.voters = i.Replicas
 		}
 	}
-	return dragonboat.ShardInfo{}
+	if passed || info.change == lastChange {
+		s.info.Store(info)
+	}
+	return info
 }
