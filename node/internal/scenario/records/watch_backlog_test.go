@@ -31,67 +31,66 @@ func TestWatch_BacklogOfOtherKeys(t *testing.T) {
 		"Groups":       {prefixes: 4},
 		"LargeSession": {prefixes: watches, session: true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			harness.WantGrowth(t, "revisions scanned", 1250, 12_500, 1, func(t *testing.T, others int) float64 {
+		for _, others := range []int{1250, 12_500} {
+			t.Run(fmt.Sprint(name, "/", others), func(t *testing.T) {
 				o := &nodetest.Options{}
 				if tt.snapshot {
 					o.Env = harness.ShortLogs
 				}
-				c := nodetest.New(t, 3, o)
-				c.AwaitSettled()
-				owner := c.AwaitOwner(1)
-				here := harness.Others(c, owner)[0]
-				if tt.client {
-					here = harness.AddClient(c)
-				}
-				s := c.Node(owner).ShardAt(1)
-				var mirrors []*nodetest.Mirror
-				for i := range watches {
-					options := &node.WatchOptions{Initial: true, Progress: tt.progress}
-					mirrors = append(mirrors, c.Mirror(c.Node(here).ShardAt(1), key(i%tt.prefixes), options))
-				}
-				changeAll := func() {
-					for i := range tt.prefixes {
-						harness.MustPut(t, s, key(i), "")
+				harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
+					owner := c.AwaitOwner(1)
+					here := harness.Others(c, owner)[0]
+					if tt.client {
+						here = harness.AddClient(c)
 					}
-				}
-				time.Sleep(time.Second)
-				before := harness.Inspect(c.Node(here)).ScannedByWatches(1)
-
-				if !tt.session {
-					c.Isolate(here)
-				}
-				changeAll()
-				if tt.session {
-					expireEphemeral(t, c, others)
-				} else {
-					harness.PutMany(t, s, others, "")
-				}
-				changeAll()
-				time.Sleep(3 * time.Second)
-				c.Heal()
-				time.Sleep(15 * time.Second)
-
-				for i, m := range mirrors {
-					if got, _ := m.Events(); got != changesEach || m.Err() != nil {
-						t.Errorf("watch %d: got %d events and %v, want %d", i, got, m.Err(), changesEach)
+					s := c.Node(owner).ShardAt(1)
+					var mirrors []*nodetest.Mirror
+					for i := range watches {
+						options := &node.WatchOptions{Initial: true, Progress: tt.progress}
+						mirrors = append(mirrors, c.Mirror(c.Node(here).ShardAt(1), key(i%tt.prefixes), options))
 					}
-					m.Stop()
-				}
-				scanned := harness.Inspect(c.Node(here)).ScannedByWatches(1) - before
-				// Two replicas may report one change at the same instant. Its watches then expect a second
-				// change, and scan a page for it.
-				const revisionsInPage = 75
-				want := uint64(watches * changesEach)
-				if !tt.session {
-					want += uint64(watches / tt.prefixes * revisionsInPage)
-				}
-				if scanned > want {
-					t.Errorf("%d watches scanned %d revisions, want at most %d", watches, scanned, want)
-				}
-				return float64(max(scanned, want))
+					changeAll := func() {
+						for i := range tt.prefixes {
+							harness.MustPut(t, s, key(i), "")
+						}
+					}
+					time.Sleep(time.Second)
+					before := harness.Inspect(c.Node(here)).ScannedByWatches(1)
+
+					if !tt.session {
+						c.Isolate(here)
+					}
+					changeAll()
+					if tt.session {
+						expireEphemeral(t, c, others)
+					} else {
+						harness.PutMany(t, s, others, "")
+					}
+					changeAll()
+					time.Sleep(3 * time.Second)
+					c.Heal()
+					time.Sleep(15 * time.Second)
+
+					for i, m := range mirrors {
+						if got, _ := m.Events(); got != changesEach || m.Err() != nil {
+							t.Errorf("watch %d: got %d events and %v, want %d", i, got, m.Err(), changesEach)
+						}
+						m.Stop()
+					}
+					scanned := harness.Inspect(c.Node(here)).ScannedByWatches(1) - before
+					// Two replicas may report one change at the same instant. Its watches then expect a second
+					// change, and scan a page for it.
+					const revisionsInPage = 75
+					want := uint64(watches * changesEach)
+					if !tt.session {
+						want += uint64(watches / tt.prefixes * revisionsInPage)
+					}
+					if scanned > want {
+						t.Errorf("%d watches scanned %d revisions, want at most %d", watches, scanned, want)
+					}
+				})
 			})
-		})
+		}
 	}
 }
 
