@@ -31,7 +31,6 @@ func (a *app) probeCommand() *cobra.Command {
 		Long: `Ask /livez, /readyz or /startupz of the local process. The exit code is 0 if the
 probe passes, and otherwise 1. The command needs no token, and gives up after 4 s.
 /startupz may take 10 s to give a reason, so add --timeout 15s to see that reason.
-
 It asks the first address that is set: --url, OARLOCK_LISTEN, OARLOCK_URL, or the
 default of --listen for OARLOCK_BIND.`,
 		Args:      cobra.ExactArgs(1),

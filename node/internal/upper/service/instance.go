@@ -54,14 +54,13 @@ type Instance struct {
 
 // Open opens a node, with defaults for its name and its advertised address. ctx bounds only the
 // opening. The caller must call Shutdown or close the node.
-func Open(ctx context.Context, config node.Config, o Options) (*Instance, error) {
+func Open(ctx context.Context, config node.Config, o Options) (_ *Instance, err error) {
 	config.Name = cmp.Or(config.Name, settings.HostName())
 	if config.Advertise == "" {
-		advertise, err := chooseAdvertise(ctx, config, o.onSeedWait)
+		config.Advertise, err = chooseAdvertise(ctx, config, o.onSeedWait)
 		if err != nil {
 			return nil, err
 		}
-		config.Advertise = advertise
 	}
 	n, err := node.Open(ctx, config)
 	if err != nil {
