@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
@@ -38,19 +38,26 @@ func poolSource() *source {
 			partitions.sample(held, plan.Name, "held"), partitions.sample(unassigned, plan.Name, "unassigned"),
 			partitions.sample(float64(len(plan.Partitions))-held-unassigned, plan.Name, "moving"))
 	}
+	readPool := func(ctx context.Context, n *node.Node, name string) ([]prometheus.Metric, error) {
+		planner, err := pool.PlannerOf(ctx, n, name)
+		if err != nil || planner != "" && planner != n.ID() {
+			return nil, err
+		}
+		plan, err := pool.Describe(ctx, n, name)
+		if err != nil {
+			return nil, err
+		}
+		return describe(plan), nil
+	}
 	read := func(ctx context.Context, n *node.Node) ([]prometheus.Metric, error) {
 		names, err := pool.Names(ctx, n)
-		samples, errs := syncx.TryMap(names, func(name string) ([]prometheus.Metric, error) {
-			planner, err := pool.PlannerOf(ctx, n, name)
-			if err != nil || planner != "" && planner != n.ID() {
-				return nil, err
-			}
-			plan, err := pool.Describe(ctx, n, name)
-			if err != nil {
-				return nil, err
-			}
-			return describe(plan), nil
-		})
+		samples := make([][]prometheus.Metric, len(names))
+		errs := make([]error, len(names))
+		var reading sync.WaitGroup
+		for i, name := range names {
+			reading.Go(func() { samples[i], errs[i] = readPool(ctx, n, name) }) // Stops with ctx.
+		}
+		reading.Wait()
 		return slices.Concat(samples...), errors.Join(append(errs, err)...)
 	}
 	return &source{name: "pools", families: []family{partitions, workers, load, imbalance}, read: read}
