@@ -309,7 +309,7 @@ func (w *watch) wait(ctx context.Context, next *feed.Change) error {
 			w.progressDue, w.progressRevision = true, r
 		}
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return syncx.Cause(ctx)
 	}
 	// Skip revisions with no change under the prefix, because the history may no longer reach back
 	// to the old position.

@@ -105,7 +105,7 @@ func (w *Subscription) readOnce(ctx context.Context, q *wire.ChangesRequest, lim
 	select {
 	case <-p.done:
 	case <-ctx.Done():
-		return nil, false, context.Cause(ctx)
+		return nil, false, syncx.Cause(ctx)
 	}
 	if p.page == nil { // The other watch's read failed, perhaps only because that watch ended.
 		return nil, false, errSharedRead
