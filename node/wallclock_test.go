@@ -33,13 +33,14 @@ func TestWallClock_IsUsedOnlyForDates(t *testing.T) {
 		"node expelled", "node NotifyExpelled", // notices slow down a day after a recovery, across restarts
 		"node newEntry", "node encodeSegment", "node decodeSegment", "node ShownFrom", // the history of moves shows dates
 		"node Run", "node finishReport", "node store", // the daily verification follows the date of the last one
-		"node check", // a log is read again if its modification time has changed
-		"node post",  // discovery shows since when an instance is unhealthy
-		"node Err",   // discovery.List.Err rounds a duration, not a date
+		"node AnswerClock", // loops compare the nodes' dates
+		"node check",       // a log is read again if its modification time has changed
+		"node post",        // discovery shows since when an instance is unhealthy
+		"node Err",         // discovery.List.Err rounds a duration, not a date
 	}
 	// These packages take no part in leases or sessions. A restore derives its first token from the
 	// date, as docs/backup.md explains.
-	exempt := []string{"nodetest", "scenario", "fence", "cron", "cronexpr", "entity", "admin", "cli", "metrics", "backup"}
+	exempt := []string{"nodetest", "scenario", "fence", "cron", "cronexpr", "entity", "admin", "cli", "metrics", "backup", "sweep", "loops"}
 	var got []string
 	for _, dir := range []string{"node", "fsm", "membership", "transport"} {
 		err := filepath.WalkDir(filepath.Join("..", dir), func(path string, d fs.DirEntry, err error) error {

@@ -31,7 +31,8 @@ func loopSource() *source {
 		}
 		all, err := loops.Describe(ctx, n)
 		for _, l := range all {
-			if name := printable.Quote(l.Name); local[l.Name] != nil {
+			if local[l.Name] != nil {
+				name := printable.Quote(l.Name)
 				samples = append(samples, finished.sample(float64(max(l.Finished.Unix(), 0)), name), late.sample(l.Late.Seconds(), name))
 			}
 		}

@@ -8,7 +8,7 @@ func failingWorkMutants() []mutant {
 	)
 	return []mutant{{
 		name: "shared-outage-moves-work", pkg: work, testPkg: work, run: "TestJudge_Suspicion", check: restriction,
-		from: " || !e.peers.some(report.isWitness) {",
+		from: " || !e.peers.some(e.isWitness) {",
 		to:   " {",
 	}, {
 		name: "end-of-outage-moves-work", pkg: work, testPkg: work, run: "TestJudge_Suspicion", check: restriction,
