@@ -2,29 +2,36 @@ package admission
 
 import "time"
 
-// dispatchInterval is how often a lane looks for room, or for the end of its overload.
-const dispatchInterval = 10 * time.Millisecond
+const (
+	// dispatchInterval is how often a lane looks for room, or for the end of its overload.
+	dispatchInterval = 10 * time.Millisecond
+	// handlerYields is how often a handler's call is assumed to wait for a processor.
+	handlerYields = 8
+	// maxStretch bounds the time until a call is overdue, as a multiple of the policy's patience.
+	maxStretch = 4
+)
 
-func (q *Queue) hasRoomLocked(l *lane, d demand, now time.Time) bool {
-	if q.policy.patience > 0 {
-		q.markOverdueLocked(l, now)
-	}
+// hasRoomLocked reports whether all rules let a call begin.
+func (q *Queue) hasRoomLocked(l *lane, d *demand, now time.Time) bool {
 	if q.policy.limit == 0 { // See Updates.
-		return l.running.cost == 0 || l.running.cost+d.cost <= l.contention.room
+		return l.running.cost == 0 || l.running.cost+d.Cost <= l.contention.room
 	}
-	limit := q.limitLocked(l, d.cost, now)
-	excess := l.running.cost + d.cost - limit/len(q.lanes)
-	waits, _ := l.judge(d, now)
-	switch {
-	case waits:
+	q.markOverdueLocked(l, now)
+	limit := q.limitLocked(l, d.Cost, now)
+	overShare := l.running.cost + d.Cost - limit/len(q.lanes)
+	switch waits, _ := l.judge(d, now); {
+	case waits, l.wouldBeRetried(d, now):
 		return false
-	case l.running.cost == 0, excess <= 0, q.sharedLocked(l)+d.cost <= limit:
+	// A lane may always run one call and its share, so that a stuck lane cannot hold up the others.
+	case l.running.cost == 0, overShare <= 0, q.sharedLocked(l)+d.Cost <= limit:
 		return true
-	case l.runsHandlers && l.movedAt.IsZero() && !q.scheduler.busy(now): // Nothing says yet that the handler is fast.
+	// Nothing says yet that the handler is fast. Calls to a missing handler must reach the limit on the
+	// calls that wait for an owner, instead of filling the node's quota here.
+	case l.runsHandlers() && l.movedAt.IsZero() && !q.scheduler.busy(now):
 		return true
 	}
-	// Handlers that merely take long need no processor.
-	return excess <= l.overdue.cost && q.waiting < crowdWaiters && !l.overloaded.recent(now)
+	// Handlers that merely take long need no processor, so each overdue call makes room for another.
+	return overShare <= l.overdue.cost && q.waiting < crowdWaiters && !l.overloaded.recent(now)
 }
 
 // sharedLocked returns the running cost that counts against the limit for a lane.
@@ -35,30 +42,25 @@ func (q *Queue) sharedLocked(l *lane) int {
 	return q.running
 }
 
+// markOverdueLocked stops counting the handlers that have run for long. An overload or a busy process slows
+// down even a fast handler, whose calls must keep counting, so the patience is longer then.
 func (q *Queue) markOverdueLocked(l *lane, now time.Time) {
-	for t := l.running.first(); t != nil && now.Sub(t.began) >= q.patience(l, now); t = l.running.first() {
+	patience := maxStretch * q.policy.patience
+	if !l.overloaded.recent(now) {
+		patience = min(patience, q.policy.patience+handlerYields*q.scheduler.delay(now))
+	}
+	for t := l.running.first(); l.runsHandlers() && t != nil && now.Sub(t.began) >= patience; t = l.running.first() {
 		t.moveTo(&l.overdue)
 	}
-}
-
-// patience is longer in an overload or a busy process, which slow down even a fast handler.
-func (q *Queue) patience(l *lane, now time.Time) time.Duration {
-	if l.overloaded.recent(now) {
-		return 4 * q.policy.patience
-	}
-	return q.policy.patience + min(8*q.scheduler.delay(now), 3*q.policy.patience)
 }
 
 func (q *Queue) startLocked(t *Ticket, now time.Time) {
 	l := t.lane
 	t.began = now
+	t.timeout = t.total // A routed request may run for far longer than it may wait.
 	t.moveTo(&l.running)
-	l.keys.vote(t.key)
-	calls := l.running.tickets.Len() + l.overdue.tickets.Len()
-	t.start = start{shared: q.sharedLocked(l), calls: calls, cost: l.begun(), dropped: l.dropped, offered: l.offered, answered: l.answered, newest: l.newest}
-	if calls > 1 {
-		t.start.batch = l.batch
-	}
+	l.keys.vote(t.KeyHash)
+	t.start = start{totals: l.totals, shared: q.sharedLocked(l), calls: l.begunCalls(), cost: l.begun(), newest: l.newest, batch: l.batch}
 }
 
 // dispatchLocked starts the lane's calls for which there is room. If calls still wait afterwards,
@@ -66,31 +68,28 @@ func (q *Queue) startLocked(t *Ticket, now time.Time) {
 func (q *Queue) dispatchLocked(l *lane, now time.Time) {
 	defer q.flood.openIfRoom(l)
 	for t := l.next(now); t != nil; t = l.next(now) {
-		if !q.hasRoomLocked(l, t.demand, now) {
+		if !q.hasRoomLocked(l, &t.demand, now) {
 			q.scheduler.probe(now)
-			q.revisitLocked(l, (*Queue).dispatchLocked)
+			q.revisitLocked(l)
 			return
 		}
 		l.pressedIsNext = t.line != &l.pressed
-		l.served += int64(t.cost)
+		l.served += t.Cost
 		q.startLocked(t, now)
 		t.wake()
 	}
 	if l.lingers(now) {
-		q.revisitLocked(l, (*Queue).dispatchLocked)
+		q.revisitLocked(l)
 		return
 	}
 	l.overloaded = miss{}
 	if l.begun() == 0 {
 		delete(q.lanes, l.id)
-		if l.timer == nil {
-			q.spare = l
-		}
 	}
 }
 
 // revisitLocked looks at the lane again soon, for the changes that come with time alone.
-func (q *Queue) revisitLocked(l *lane, visitLocked func(*Queue, *lane, time.Time)) {
+func (q *Queue) revisitLocked(l *lane) {
 	if l.timer != nil {
 		return
 	}
@@ -99,7 +98,7 @@ func (q *Queue) revisitLocked(l *lane, visitLocked func(*Queue, *lane, time.Time
 		defer q.mu.Unlock()
 		l.timer = nil
 		if q.lanes[l.id] == l {
-			visitLocked(q, l, time.Now())
+			q.dispatchLocked(l, time.Now())
 		}
 	})
 }

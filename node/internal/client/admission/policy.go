@@ -8,16 +8,28 @@ const unitBytes = 8 << 10
 // CostOf returns the cost of a call that carries the given number of bytes.
 func CostOf(bytes int) int { return 1 + bytes/unitBytes }
 
+const (
+	// While the processors are busy, each of them runs this many small calls to shards, or handlers.
+	callsPerProcessor    = 128
+	handlersPerProcessor = 32
+	// largeCost is the cost from which a call's copy of its data matters more than its processor time.
+	largeCost = 3
+	// fastGrowth lets a burst of 2,000 calls begin within 50 ms.
+	fastGrowth = 25 * time.Microsecond
+	// shortQueue is the cost that a handler may run whatever its backlog. An entity's holder sheds such a
+	// queue with better knowledge.
+	shortQueue = 64
+)
+
 // A Policy describes the calls of a Queue.
 type Policy struct {
 	what string // names the calls in errors
 	// limit is the cost that may run while the processors are busy, unless the calls take long for another reason.
 	limit  int
 	growth time.Duration // makes room for one more call while the processors are idle
-	copies bool          // a running call has a copy of its data
-	// largeLimit replaces limit for large copies.
+	// largeLimit replaces limit for large calls. It is set if a running call has a copy of its data.
 	largeLimit int
-	// unjudged is the cost that a lane may run whatever its backlog. An entity's holder sheds a short queue better.
+	// unjudged is the cost that a lane may run whatever its backlog.
 	unjudged int
 	// patience is set for calls that run the user's code, which may block for any time, or wait for
 	// another call. A call that has run for this long is overdue, and no longer counts.
@@ -26,10 +38,10 @@ type Policy struct {
 	maxLane  int  // if set, limits the waiting and running calls of a lane together
 }
 
-func (p Policy) isLarge(cost int) bool { return p.copies && cost > 2 }
+func (p *Policy) isLarge(cost int) bool { return p.largeLimit > 0 && cost >= largeCost }
 
 // least returns the cost that may always run.
-func (p Policy) least(cost int) int {
+func (p *Policy) least(cost int) int {
 	if p.isLarge(cost) {
 		return p.largeLimit
 	}
@@ -38,12 +50,13 @@ func (p Policy) least(cost int) int {
 
 // ForShards returns the policy for requests that a shard's owner answers by itself.
 func ForShards(what string) Policy {
-	limit := 128 * processors()
+	limit := callsPerProcessor * processors()
 	// Large calls fill an entry sooner.
-	return Policy{what: what, limit: limit, largeLimit: limit / 3, growth: 25 * time.Microsecond, copies: true}
+	return Policy{what: what, limit: limit, largeLimit: limit / largeCost, growth: fastGrowth}
 }
 
-// ForPages returns the policy for the pages of listings, which are large but fill no entry.
+// ForPages returns the policy for the pages of listings, which are large but fill no entry. With the
+// lower limit of large writes, listings lose goodput on busy processors.
 func ForPages() Policy {
 	p := ForShards("listings")
 	p.largeLimit = p.limit
@@ -52,12 +65,13 @@ func ForPages() Policy {
 
 // ForHandlers returns the policy for requests that run a handler of the user.
 func ForHandlers(what string) Policy {
-	return Policy{what: what, limit: 32 * processors(), growth: 25 * time.Microsecond, unjudged: 64, patience: 100 * time.Millisecond}
+	return Policy{what: what, limit: handlersPerProcessor * processors(), growth: fastGrowth, unjudged: shortQueue, patience: 100 * time.Millisecond}
 }
 
 // ForEntities returns the policy for the calls to each single entity, which accepts maxCalls at once.
+// The limit grows slowly, because each call in progress makes the entity's writes larger.
 func ForEntities(maxCalls int) Policy {
-	return Policy{what: "calls to the entity", limit: 128, growth: time.Millisecond, unjudged: 64, serial: true, maxLane: maxCalls}
+	return Policy{what: "calls to the entity", limit: 128, growth: time.Millisecond, unjudged: shortQueue, serial: true, maxLane: maxCalls}
 }
 
 // A LaneID identifies calls that make progress together.
@@ -84,8 +98,10 @@ type Call struct {
 	Continues bool
 	// Ordered marks a call that must not run after a later call of its kind. It is refused instead.
 	Ordered bool
-	// MaxWait, if positive, limits the wait in addition to the context.
+	// MaxWait, if positive, limits the wait in addition to the context. It does not limit the run.
 	MaxWait time.Duration
+	// Attempt, if positive, is the time after which a running call is sent again.
+	Attempt time.Duration
 	// Urgent, if it is closed during the wait, lets the call run without a ticket.
 	Urgent <-chan struct{}
 }

@@ -22,19 +22,15 @@ type Queue struct {
 
 	mu        sync.Mutex // guards the fields below, the lanes and the tickets
 	lanes     map[LaneID]*lane
-	spare     *lane // saves an allocation for each call of a calm node
-	running   int   // the cost of the running calls that count
-	waiting   int   // the number of waiting calls
+	running   int // the cost of the running calls that count
+	waiting   int // the number of waiting calls
 	window    window
 	scheduler schedulerProbe
 }
 
 // New returns an empty queue, which reports to refusals.
 func New(p Policy, refusals *base.Refusals) *Queue {
-	return &Queue{
-		policy: p, refusals: refusals, lanes: map[LaneID]*lane{},
-		errRefused: &refusal{what: p.what},
-	}
+	return &Queue{policy: p, refusals: refusals, lanes: map[LaneID]*lane{}, errRefused: &refusal{what: p.what}}
 }
 
 // Enter waits until the call may run. The caller must then call Leave on the ticket. An error matches
@@ -44,18 +40,18 @@ func (q *Queue) Enter(ctx context.Context, c Call) (*Ticket, error) {
 	if callctx.IsBackground(ctx) {
 		return nil, nil
 	}
-	limit := c.timeLimit(ctx)
-	if q.flood.closureOf(c.Lane).Load().refuses(c, limit) {
+	d := demandOf(ctx, c)
+	if q.flood.refuses(d) {
 		return nil, q.Refuse(ctx)
 	}
-	t, turn := q.enqueue(c, limit)
+	t, turn := q.enqueue(&d)
 	if t == nil {
 		return nil, q.Refuse(ctx)
 	}
 	if turn == nil {
 		return t, nil
 	}
-	switch cause := await(ctx, turn, c); {
+	switch cause := await(ctx, turn, &d); {
 	case cause == errUrgent:
 		t.Leave(false)
 		return nil, nil
@@ -80,28 +76,29 @@ func (q *Queue) CrowdedByFlood() bool { return q.flood.active.Load() && q.Crowde
 // Floods reports whether a flood would make Enter refuse the call. The caller can then use Refuse
 // instead, before it has spent anything on the call.
 func (q *Queue) Floods(ctx context.Context, c Call) bool {
-	closure := q.flood.closureOf(c.Lane).Load()
-	return closure != nil && closure.refuses(c, c.timeLimit(ctx)) && !callctx.IsBackground(ctx)
+	// The first term spares a calm node the clock.
+	return q.flood.closureOf(c.Lane).Load() != nil && q.flood.refuses(demandOf(ctx, c)) && !callctx.IsBackground(ctx)
 }
 
 // enqueue returns nil if the call is refused. If the call must wait, the channel is closed at its turn.
-func (q *Queue) enqueue(c Call, limit timeLimit) (*Ticket, <-chan struct{}) {
+func (q *Queue) enqueue(d *demand) (*Ticket, <-chan struct{}) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	l, now := q.laneLocked(c.Lane), limit.arrived
-	d := demand{cost: c.Cost, key: c.KeyHash, ordered: c.Ordered, timeLimit: limit}
-	l.offered += c.Cost
+	l, now := q.laneLocked(d.Lane), d.arrived
+	l.offered += d.Cost
 	l.predict(now)
-	if l.hasWaiters() || q.running >= q.policy.least(c.Cost) {
+	if l.hasWaiters() || q.running >= q.policy.least(d.Cost) {
 		q.scheduler.probe(now)
 	}
-	if c.Continues || !l.hasWaiters() && q.hasRoomLocked(l, d, now) {
+	// Calls that pile up at the handlers of some keys, such as behind a tenant's mutex, say nothing about
+	// the other keys. Only busy processors are shared by all keys.
+	passes := l.isQuiet(d.KeyHash) && !q.scheduler.busy(now)
+	if d.Continues || passes || !l.hasWaiters() && q.hasRoomLocked(l, d, now) {
 		t := q.newTicket(l, d)
-		t.continues = c.Continues
 		q.startLocked(t, now)
 		return t, nil
 	}
-	if limit.timeout > 0 && q.refusesLocked(l, c, d) {
+	if d.timeout > 0 && q.refusesLocked(l, d) { // A call that has expired gets its context's error instead.
 		q.window.round.refused = true
 		return nil, nil
 	}
@@ -113,23 +110,20 @@ func (q *Queue) enqueue(c Call, limit timeLimit) (*Ticket, <-chan struct{}) {
 }
 
 // refusesLocked reports whether a newcomer that finds no room should not even wait.
-func (q *Queue) refusesLocked(l *lane, c Call, d demand) bool {
-	now, limit := d.arrived, d.timeLimit
-	q.flood.observe(limit, q.waiting, q.scheduler.busy(now))
-	if q.flood.closeIfFull(l, q.policy.limit/len(q.lanes), now) && q.flood.closureOf(l.id).Load().refuses(c, limit) {
-		return true
-	}
-	full := q.policy.maxLane > 0 && l.cost()+c.Cost > q.policy.maxLane
-	return full || l.refuses(d)
+func (q *Queue) refusesLocked(l *lane, d *demand) bool {
+	q.flood.observe(d, q.waiting, q.scheduler.busy(d.arrived))
+	closed := q.flood.closeIfFull(l, q.policy.limit/len(q.lanes), d.arrived) && q.flood.refuses(*d)
+	full := q.policy.maxLane > 0 && l.cost()+d.Cost > q.policy.maxLane
+	return closed || full || l.refuses(d)
 }
 
 var errUrgent = errors.New("the call may wait no longer")
 
 // await returns the cause of ctx or errUrgent, or nil if the turn comes first.
-func await(ctx context.Context, turn <-chan struct{}, c Call) error {
-	if deadline, ok := ctx.Deadline(); c.MaxWait > 0 && (!ok || time.Until(deadline) > c.MaxWait) {
+func await(ctx context.Context, turn <-chan struct{}, d *demand) error {
+	if d.timeout < d.total {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.MaxWait)
+		ctx, cancel = context.WithTimeout(ctx, d.timeout)
 		defer cancel()
 	}
 	ends := callctx.EndsOf(ctx)
@@ -139,7 +133,7 @@ func await(ctx context.Context, turn <-chan struct{}, c Call) error {
 		if ctx.Err() == nil {
 			return nil
 		}
-	case <-c.Urgent:
+	case <-d.Urgent:
 		return errUrgent
 	case <-ends.Parent:
 		return context.Cause(callctx.ParentOf(ctx))
@@ -167,18 +161,13 @@ func (q *Queue) abandon(t *Ticket, cause error) error {
 
 func (q *Queue) laneLocked(id LaneID) *lane {
 	l := q.lanes[id]
-	if l != nil {
-		return l
-	}
-	l, q.spare = q.spare, nil
 	if l == nil {
-		l = new(lane)
+		l = &lane{id: id, policy: &q.policy, byKey: map[uint64]int{}}
+		q.lanes[id] = l
 	}
-	*l = lane{id: id, runsHandlers: q.policy.patience > 0, unjudged: max(q.policy.unjudged, 1)}
-	q.lanes[id] = l
 	return l
 }
 
-func (q *Queue) newTicket(l *lane, d demand) *Ticket {
-	return &Ticket{queue: q, lane: l, demand: d, found: l.progress}
+func (q *Queue) newTicket(l *lane, d *demand) *Ticket {
+	return &Ticket{queue: q, lane: l, demand: *d, found: l.progress}
 }

@@ -3,6 +3,7 @@ package admission
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -48,6 +49,10 @@ type stream struct {
 	after, every, timeout time.Duration
 	background            bool
 	cancels               bool // the timeout is a cancellation, as that of an HTTP client
+	manyKeys              bool // each call has a key of its own
+	// Each call is repeated this many times, hedgeAfter apart, until the first answer cancels the rest.
+	hedges     int
+	hedgeAfter time.Duration
 
 	succeeded, refused, wasted atomic.Int64
 }
@@ -66,18 +71,45 @@ func (s *stream) makeCall(q *Queue) {
 	if s.background {
 		ctx = base.InBackground(ctx)
 	}
-	ticket, err := q.Enter(ctx, s.call)
-	switch {
-	case errors.Is(err, base.ErrOverloaded):
-		s.refused.Add(1)
-	case err != nil:
-	case s.serve(ctx):
+	if s.hedged(ctx, q, s.hedges) {
 		s.succeeded.Add(1)
-		ticket.Leave(true)
-	default:
-		s.wasted.Add(1)
-		ticket.Leave(false)
 	}
+}
+
+// hedged makes a call with the given number of hedges, and reports whether any of them was answered.
+func (s *stream) hedged(ctx context.Context, q *Queue, hedges int) bool {
+	if hedges == 0 {
+		return s.try(ctx, q)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	answers := make(chan bool, 2)
+	go func() { answers <- s.try(ctx, q) }() // stops with ctx
+	go func() {                              // stops with ctx
+		answers <- syncx.Sleep(ctx, s.hedgeAfter) && s.hedged(ctx, q, hedges-1)
+	}()
+	first := <-answers
+	return first || <-answers
+}
+
+func (s *stream) try(ctx context.Context, q *Queue) bool {
+	call := s.call
+	if s.manyKeys {
+		call.KeyHash = rand.Uint64()
+	}
+	ticket, err := q.Enter(ctx, call)
+	if errors.Is(err, base.ErrOverloaded) {
+		s.refused.Add(1)
+	}
+	if err != nil {
+		return false
+	}
+	answered := s.serve(ctx)
+	if !answered {
+		s.wasted.Add(1)
+	}
+	ticket.Leave(answered)
+	return answered
 }
 
 // offer runs the streams together, and checks that they leave nothing in the queue.
@@ -202,6 +234,17 @@ func TestQueue_Urgent(t *testing.T) {
 		s := &stream{call: Call{Urgent: urgent}, serve: parallel(0), count: 1, after: 100 * time.Millisecond, timeout: time.Second}
 		offer(t, ForEntities(5000), stuck, s)
 		s.wantSuccesses(t, 1)
+	})
+}
+
+// A lane whose calls are far apart still moves, and so its excess is refused early.
+func TestQueue_SlowPace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &stream{serve: parallel(200 * time.Millisecond), count: 400, every: 50 * time.Millisecond, timeout: 2 * time.Second}
+		offerTo(t, NewUpdates(&base.Refusals{}).queue, s)
+		if got := s.refused.Load(); got < int64(s.count/2) {
+			t.Errorf("%d of %d calls were refused, want most", got, s.count)
+		}
 	})
 }
 

@@ -12,7 +12,8 @@ import (
 
 const (
 	// A refusal is delayed, so that callers that retry at once do not spin. The pause grows with their
-	// number, which keeps all of them together near 2,000 attempts a second.
+	// number, which keeps all of them together near 2,000 attempts a second. Otherwise 600 HTTP clients
+	// can use up the processors.
 	refusalPause, pausePerCaller = 20 * time.Millisecond, 500 * time.Microsecond
 	maxPause                     = 300 * time.Millisecond
 	// A pause costs more than the rest of a refusal. Beyond manyPauses at once, or floodPauses in a flood,
@@ -35,7 +36,8 @@ func (q *Queue) Refuse(ctx context.Context) error {
 	}
 	q.pausing.Add(1)
 	defer q.pausing.Add(-1)
-	syncx.Sleep(ctx, min(pause, max(timeLimitOf(ctx).timeout/2, time.Millisecond)))
+	// The caller keeps half of its time for a fallback.
+	syncx.Sleep(ctx, min(pause, max(demandOf(ctx, Call{}).timeout/2, time.Millisecond)))
 	return q.errRefused
 }
 
@@ -54,9 +56,7 @@ func (r *refusal) Error() string {
 	return text
 }
 
-func (r *refusal) Is(target error) bool {
-	return target == base.ErrOverloaded || target == base.ErrNoQuorum
-}
+func (r *refusal) Is(err error) bool { return err == base.ErrOverloaded || err == base.ErrNoQuorum }
 
 func (r *refusal) Unwrap() error { return r.cause }
 

@@ -3,6 +3,7 @@
 package admission
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -58,12 +59,20 @@ func (m mix) lone(p phase) time.Duration {
 	return p.work + 2*p.roundTrip
 }
 
+// dice draws the settings of a load.
+type dice struct{ *rand.Rand }
+
+// between returns a number whose logarithm is evenly distributed.
+func (d dice) between(least, most float64) float64 { return least * math.Pow(most/least, d.Float64()) }
+
+func (d dice) milliseconds(least, most float64) time.Duration {
+	return time.Duration(d.between(least, most)) * time.Millisecond
+}
+
 // drawMix returns a mix whose last phase has one of the given loads. Each setting changes in some mixes.
 func drawMix(seed uint64, loads ...float64) mix {
 	r := rand.New(rand.NewPCG(seed, 1))
-	between := func(least, most float64) time.Duration {
-		return time.Duration(least*math.Pow(most/least, r.Float64())) * time.Millisecond
-	}
+	between := dice{r}.milliseconds
 	draw := func() phase {
 		return phase{
 			work: between(2, 400), roundTrip: time.Duration(r.IntN(2)) * between(2, 150), timeout: between(300, 10_000),
@@ -103,6 +112,7 @@ func (m mix) isUsable(p phase) bool {
 // An owner serves calls in order, and skips those whose callers have left.
 type owner struct {
 	mix
+	entry   int // if set, the number of calls in an entry
 	mu      sync.Mutex
 	phase   phase
 	queue   []*request
@@ -158,7 +168,7 @@ func (o *owner) work() {
 func (o *owner) take() (taken []*request, takes time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	room := callsPerEntry(o.phase.cost)
+	room := cmp.Or(o.entry, callsPerEntry(o.phase.cost))
 	takes = o.phase.work + o.phase.roundTrip
 	if o.slots > 0 {
 		room, takes = 1, o.phase.work
@@ -185,6 +195,12 @@ func (y tally) goodput() int { return y.served[0] + y.served[1] + y.served[2] }
 
 // lastTimeouts is the length of the last phase.
 const lastTimeouts = 12
+
+// shareOfCapacity returns the goodput of the judged calls, relative to the capacity.
+func (m mix) shareOfCapacity(y tally) float64 {
+	p := m.phases[1]
+	return float64(y.goodput()) / (m.capacity(p) * p.timeout.Seconds() * lastTimeouts * 2 / 3)
+}
 
 func (m mix) run(t *testing.T, seed uint64, admits bool) (y tally) {
 	synctest.Test(t, func(*testing.T) {
@@ -254,10 +270,11 @@ type hiddenDeadline struct{ context.Context }
 
 func (hiddenDeadline) Deadline() (time.Time, bool) { return time.Time{}, false }
 
-func sweep(t *testing.T, f func(*testing.T, uint64)) {
-	seeds := uint64(18)
+func sweep(t *testing.T, f func(*testing.T, uint64)) { sweepSeeds(t, 18, 100, f) }
+
+func sweepSeeds(t *testing.T, seeds, nightlySeeds uint64, f func(*testing.T, uint64)) {
 	if os.Getenv("OARLOCK_NIGHTLY") == "1" {
-		seeds = 100
+		seeds = nightlySeeds
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { f(t, seed) })
@@ -286,7 +303,7 @@ func TestSweep_Overloads(t *testing.T) {
 	sweep(t, func(t *testing.T, seed uint64) {
 		m := drawMix(seed, 1.3, 2, 5)
 		y, p := m.run(t, seed, true), m.phases[1]
-		goodput := float64(y.goodput()) / (m.capacity(p) * p.timeout.Seconds() * lastTimeouts * 2 / 3)
+		goodput := m.shareOfCapacity(y)
 		t.Logf("%+v: goodput %.0f%%, unknown %d%%, served %v", m, 100*goodput, 100*y.unknown/y.judged, y.served)
 		starves := slices.Min(y.served[:m.nodes])*40 < y.goodput()
 		switch {
@@ -295,6 +312,35 @@ func TestSweep_Overloads(t *testing.T) {
 			t.Error("want a goodput of 70%, at most 10% unknown outcomes, and a share for each node")
 		case y.goodput() < m.run(t, seed, false).goodput():
 			t.Error("more calls succeeded without admission")
+		}
+	})
+}
+
+// The limit of an overload does not starve a disk that then becomes much slower.
+func TestQueue_SlowdownDuringOverload(t *testing.T) {
+	for _, work := range []time.Duration{100 * time.Millisecond, 150 * time.Millisecond, 300 * time.Millisecond} {
+		m := mix{nodes: 1, phases: [2]phase{
+			{work: 10 * time.Millisecond, timeout: time.Second, cost: 8, load: 2},
+			{work: work, timeout: time.Second, cost: 8, load: 1.3},
+		}}
+		if got := m.shareOfCapacity(m.run(t, 1, true)); got < 0.5 {
+			t.Errorf("syncs of %v: got a goodput of %.0f%%, want 50%%", work, 100*got)
+		}
+	}
+}
+
+// An overload of disks keeps half of the capacity if the callers show their timeouts only by cancelling.
+func TestSweep_HiddenDeadlines(t *testing.T) {
+	sweep(t, func(t *testing.T, seed uint64) {
+		m := drawMix(6*seed, 2, 5) // Every sixth mix has disks.
+		for other := seed; m.lone(m.phases[1]) > m.phases[1].timeout/3; m = drawMix(6*other, 2, 5) {
+			other += 1000
+		}
+		m.cancels = true
+		goodput := m.shareOfCapacity(m.run(t, seed, true))
+		t.Logf("%+v: goodput %.0f%%", m, 100*goodput)
+		if goodput < 0.5 {
+			t.Error("want a goodput of 50%")
 		}
 	})
 }

@@ -10,27 +10,17 @@ import (
 
 // A Ticket is the place of a call in a Queue. A call that is exempt has a nil Ticket.
 type Ticket struct {
-	queue     *Queue
-	lane      *lane
-	continues bool // see Call.Continues
-
-	demand
+	queue *Queue
+	lane  *lane
 	found progress // of the lane at the arrival
 	wake  func()   // ends the wait
 
 	// The queue's mutex guards the fields below.
+	demand
 	line    *line // nil once the call has left
 	element *list.Element
 	began   time.Time // zero while the call waits
 	start   start
-}
-
-// A demand is what a call needs, and by when.
-type demand struct {
-	cost    int
-	ordered bool   // see Call.Ordered
-	key     uint64 // see Call.KeyHash
-	timeLimit
 }
 
 // Leave ends the call, and says whether it was answered. Only the first Leave has an effect.
@@ -53,17 +43,15 @@ func (t *Ticket) leaveLocked(answered bool) {
 	case answered:
 		l.succeed(now)
 		q.flood.succeeded++
-		if !t.continues {
-			l.finished += int64(t.cost)
+		if !t.Continues { // Only the first page of a listing has a place in the line.
+			l.finished += t.Cost
 		}
-		q.window.observe(now, now.Sub(t.began), t.start.shared, q.policy.least(t.cost))
-		if !expired { // A stream may outlast its timeout.
-			l.answer(t, now)
-		}
+		q.window.observe(now, now.Sub(t.began), t.start.shared, q.policy.least(t.Cost))
+		l.answer(t, now)
 	case expired:
 		l.strained.record(now, t.timeout)
-	case !ran:
-		l.giveUp(now, now.Sub(t.arrived))
+	case !ran && l.cancellationsPersist(t, now):
+		l.giveUp(now, t.age(now))
 	}
 	if ran && !answered {
 		l.drop(t, now)
@@ -92,38 +80,44 @@ func (t *Ticket) moveTo(to *line) {
 	}
 }
 
+// count adds the ticket to the sums over its line, or subtracts it if sign is -1.
 func (t *Ticket) count(sign int) {
-	t.line.cost += sign * t.cost
-	switch t.line {
-	case &t.lane.running:
-		t.queue.running += sign * t.cost
-	case &t.lane.waiting, &t.lane.pressed, &t.lane.late:
+	l := t.lane
+	t.line.cost += sign * t.Cost
+	if t.line == &l.running {
+		t.queue.running += sign * t.Cost
+	}
+	if t.line != &l.running && t.line != &l.overdue {
 		t.queue.waiting += sign
+	} else if l.runsHandlers() {
+		l.byKey[t.KeyHash] += sign
+		if l.byKey[t.KeyHash] == 0 {
+			delete(l.byKey, t.KeyHash)
+		}
 	}
 }
 
-// A timeLimit is the time that a call had when it arrived.
-type timeLimit struct {
+// A demand is a call with the time that it had when it arrived.
+type demand struct {
+	Call
 	arrived time.Time
-	timeout time.Duration // syncx.Never without a deadline
+	total   time.Duration // for the wait and the run, or syncx.Never without a deadline
+	timeout time.Duration // total, but at most MaxWait until the call begins
 }
 
-func timeLimitOf(ctx context.Context) timeLimit {
-	now := time.Now()
+func demandOf(ctx context.Context, c Call) demand {
+	d := demand{Call: c, arrived: time.Now(), total: syncx.Never}
 	if deadline, ok := ctx.Deadline(); ok {
-		return timeLimit{now, deadline.Sub(now)}
+		d.total = deadline.Sub(d.arrived)
 	}
-	return timeLimit{now, syncx.Never}
-}
-
-func (c Call) timeLimit(ctx context.Context) timeLimit {
-	limit := timeLimitOf(ctx)
+	d.timeout = d.total
 	if c.MaxWait > 0 {
-		limit.timeout = min(limit.timeout, c.MaxWait)
+		d.timeout = min(d.total, c.MaxWait)
 	}
-	return limit
+	return d
 }
 
-func (l timeLimit) timeLeft(now time.Time) time.Duration {
-	return l.timeout - max(now.Sub(l.arrived), 0)
-}
+// age returns the time since the call's arrival.
+func (d *demand) age(now time.Time) time.Duration { return max(now.Sub(d.arrived), 0) }
+
+func (d *demand) timeLeft(now time.Time) time.Duration { return d.timeout - d.age(now) }

@@ -3,6 +3,7 @@ package admission
 import (
 	"cmp"
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -14,6 +15,7 @@ const (
 	minPatience, maxPatience = 50 * time.Millisecond, 250 * time.Millisecond
 	// The node nearest to the shard's owner would win every race. It therefore pauses after a short
 	// streak if another node writes too, and otherwise after a long streak, to let such a node in.
+	// The price is that slow functions on two other nodes can make this node's quick updates fail.
 	shortStreak, longStreak = 4, 32
 	// pauseWrites is the length of that pause in writes. It covers another node's lost write, its read
 	// and the journey of its next write.
@@ -33,7 +35,7 @@ type contention struct {
 	revision uint64        // of this node's last write
 	writes   int           // left until the next pause
 	fastest  time.Duration // of this node's writes since the last pause
-	computed time.Duration // how long the last function took that returned a value
+	computed atomic.Int64  // the nanoseconds of the last function that returned a value
 }
 
 // NewUpdates returns the admission for the updates of one node.
@@ -82,9 +84,8 @@ func (u *Update) Compute(fn func([]byte) ([]byte, error), old []byte) ([]byte, e
 	if u.ticket == nil {
 		return fn(old)
 	}
-	var patience time.Duration
-	u.withContention(func(c *contention) { patience = 2 * c.computed })
-	timer := time.AfterFunc(min(max(patience, minPatience), maxPatience), u.ticket.passUnused)
+	c := &u.ticket.lane.contention
+	timer := time.AfterFunc(min(max(2*time.Duration(c.computed.Load()), minPatience), maxPatience), u.ticket.passUnused)
 	defer timer.Stop()
 	began := time.Now()
 	value, err := fn(old)
@@ -92,17 +93,8 @@ func (u *Update) Compute(fn func([]byte) ([]byte, error), old []byte) ([]byte, e
 		u.ticket.passUnused()
 		return nil, err
 	}
-	u.withContention(func(c *contention) { c.computed = time.Since(began) })
+	c.computed.Store(int64(time.Since(began)))
 	return value, nil
-}
-
-// withContention calls f under the queue's mutex, if the record is contended.
-func (u *Update) withContention(f func(*contention)) {
-	u.queue.mu.Lock()
-	defer u.queue.mu.Unlock()
-	if l := u.queue.lanes[u.record]; l != nil {
-		f(&l.contention)
-	}
 }
 
 // passUnused ends a turn without a write. Updates that write nothing cannot conflict, so each of them
@@ -146,12 +138,14 @@ func (c *contention) wrote(old, revision uint64, took time.Duration) (pause time
 	} else if old != c.revision {
 		c.writes = min(c.writes, shortStreak)
 	}
-	c.room, c.revision = 0, revision
+	c.room = 0
+	c.revision = revision
 	c.fastest = min(cmp.Or(c.fastest, took), took)
 	c.writes--
 	if c.writes == 0 {
 		pause = pauseWrites * c.fastest
-		c.writes, c.fastest = longStreak, 0
+		c.writes = longStreak
+		c.fastest = 0
 	}
 	return pause
 }

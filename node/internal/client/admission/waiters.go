@@ -9,13 +9,21 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
-// minWaiters is the number of a node's waiters for one name that are never refused. The timeouts of
-// so few waiters cost the lock nothing.
-const minWaiters = 16
+const (
+	// minWaiters is the number of a node's waiters for one name that are never refused. The timeouts of
+	// so few waiters cost the lock nothing.
+	minWaiters = 16
+	// lockWait is the share of its timeout for which a new waiter may have to wait during an overload.
+	lockWait = 1.0 / 5
+	// lockReserve is the share of its timeout that a waiter must have left at its expected turn. The
+	// estimate knows nothing of the waiters of other nodes.
+	lockReserve = 1.0 / 3
+)
 
 // Waiters keeps a hot lock from going to waiters whose cancellation is on its way. The waiters of all
 // nodes queue in the shard, so Waiters only follows this node's part of that queue, and never changes
-// its order. A holder may take any time, so only real timeouts begin an overload.
+// its order. A holder may take any time, so only real timeouts begin an overload. The waiters count as running
+// calls, because they have reached the shard.
 type Waiters struct{ queue *Queue }
 
 // NewWaiters returns the admission for the waiters of one node in one shard.
@@ -26,32 +34,25 @@ func NewWaiters(refusals *base.Refusals) Waiters {
 // Check returns ErrOverloaded if a call should not join the lock's queue. If wait is positive, it
 // limits the wait in addition to ctx.
 func (w Waiters) Check(ctx context.Context, lock LaneID, wait time.Duration) error {
-	timeout := timeLimitOf(ctx).timeout
-	if wait > 0 {
-		timeout = min(timeout, wait)
-	}
-	if timeout > 0 && w.sheds(lock, timeout) && !callctx.IsBackground(ctx) {
+	if d := demandOf(ctx, Call{Lane: lock, MaxWait: wait}); d.timeout > 0 && w.sheds(&d) && !callctx.IsBackground(ctx) {
 		return w.queue.Refuse(ctx)
 	}
 	return nil
 }
 
-func (w Waiters) sheds(lock LaneID, timeout time.Duration) bool {
+func (w Waiters) sheds(d *demand) bool {
 	w.queue.mu.Lock()
 	defer w.queue.mu.Unlock()
-	l := w.queue.lanes[lock]
-	if l == nil || l.waiting.cost < minWaiters {
-		return false
-	}
-	return l.sheds(time.Now(), 0, l.waiting.cost, timeout, timeout/lockWait)
+	l := w.queue.lanes[d.Lane]
+	return l != nil && l.begun() >= minWaiters && l.sheds(d, l.begun(), lockWait)
 }
 
 // Join records a waiter until leave is called. The returned context ends with ErrOverloaded as its
 // cause if the waiter should withdraw. holder is the token of a current holder, or zero if none is known.
 func (w Waiters) Join(ctx context.Context, lock LaneID, holder uint64) (_ context.Context, leave func(granted bool)) {
-	q, limit := w.queue, timeLimitOf(ctx)
+	q, d := w.queue, demandOf(ctx, Call{Cost: 1})
 	if callctx.IsBackground(ctx) {
-		limit.timeout = syncx.Never
+		d.timeout = syncx.Never
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	q.mu.Lock()
@@ -61,9 +62,9 @@ func (w Waiters) Join(ctx context.Context, lock LaneID, holder uint64) (_ contex
 		l.holder = holder
 		l.move(time.Now())
 	}
-	t := q.newTicket(l, demand{cost: 1, timeLimit: limit})
+	t := q.newTicket(l, &d)
 	t.wake = func() { cancel(q.errRefused) }
-	t.moveTo(&l.waiting)
+	t.moveTo(&l.running)
 	return ctx, func(granted bool) {
 		cancel(nil)
 		w.leave(t, granted)
@@ -94,21 +95,13 @@ func (w Waiters) leave(t *Ticket, granted bool) {
 	} else if t.timeLeft(now) <= 0 {
 		l.giveUp(now, t.timeout)
 		known := l.overloaded.covers(now, t.timeout)
-		if l.givenUp.many() && l.expire(t, now) && !known {
+		// One impatient waiter must not thin a queue in which all others get their turn.
+		if l.givenUp >= manyGivenUp && l.expire(t, now) && !known {
 			w.thinLocked(l, now)
 		}
 	}
-	w.queue.forgetIfCalmLocked(l, now)
-}
-
-// forgetIfCalmLocked deletes a lane without waiters, once its overload has ended.
-func (q *Queue) forgetIfCalmLocked(l *lane, now time.Time) {
-	switch {
-	case l.hasWaiters():
-	case l.lingers(now):
-		q.revisitLocked(l, (*Queue).forgetIfCalmLocked)
-	default:
-		delete(q.lanes, l.id)
+	if l.begun() == 0 {
+		w.queue.dispatchLocked(l, now) // This forgets the lane once its overload has ended.
 	}
 }
 
@@ -116,10 +109,10 @@ func (q *Queue) forgetIfCalmLocked(l *lane, now time.Time) {
 // timeout, a whole timeout's worth of them has joined.
 func (w Waiters) thinLocked(l *lane, now time.Time) {
 	kept := 0
-	for e := l.waiting.tickets.Front(); e != nil && l.waiting.cost > minWaiters; {
+	for e := l.running.tickets.Front(); e != nil && l.running.cost > minWaiters; {
 		t := e.Value.(*Ticket)
 		e = e.Next()
-		if !l.overloaded.covers(now, t.timeout) || l.waitBehind(kept)+t.timeout/3 < t.timeLeft(now) {
+		if !l.overloaded.covers(now, t.timeout) || l.waitBehind(kept)+scale(t.timeout, lockReserve) < t.timeLeft(now) {
 			kept++
 			continue
 		}

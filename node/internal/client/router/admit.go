@@ -93,6 +93,7 @@ func (r *Router) admit(ctx context.Context, q *admission.Queue, c admission.Call
 		return nil, nil
 	}
 	c.Lane.Group = int(r.Local.ID)
+	c.Attempt = r.rt.AttemptTimeout()
 	ticket, err := q.Enter(ctx, c)
 	if err != nil && !admission.IsRefusal(err) {
 		err = fmt.Errorf("shard %d: %w", r.Local.ID, err)

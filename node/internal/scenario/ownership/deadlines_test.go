@@ -38,9 +38,7 @@ func TestDeadlines_BatchOfOneKey(t *testing.T) {
 		serve := tr.method()
 		tr.callers.Go(func() { tr.steady(&others, 5, 6*time.Second, time.Second, serve.takes(2*time.Millisecond)) })
 		time.Sleep(time.Second)
-		tr.steady(&batch, 600, time.Second, time.Minute, func(ctx context.Context, _ int) error {
-			return serve(ctx, "tenant", 10*time.Millisecond)
-		})
+		tr.steady(&batch, 600, time.Second, time.Minute, serve.forTenant(10*time.Millisecond))
 		tr.wantNoFailures(&others, &batch)
 	})
 }

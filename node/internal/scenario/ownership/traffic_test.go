@@ -104,6 +104,10 @@ func (s keyedService) takes(d time.Duration) request {
 	return func(ctx context.Context, k int) error { return s(ctx, strconv.Itoa(k%1000), d) }
 }
 
+func (s keyedService) forTenant(d time.Duration) request {
+	return func(ctx context.Context, _ int) error { return s(ctx, "tenant", d) }
+}
+
 func (tr *traffic) handle(key string, takes time.Duration) {
 	if key == "tenant" {
 		tr.tenant <- struct{}{}
