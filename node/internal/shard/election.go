@@ -119,6 +119,15 @@ func (rep *Replica) askOpinions(ctx context.Context, voters []*wire.Replica) []*
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, t.MajorityPoll)
 	defer cancel()
+	// dragonboat may elect this replica meanwhile, and the claim must not wait for a poll that gets no majority.
+	// The check leaves wakeLeaderLoop alone, because the caller needs that signal.
+	rep.rt.Tasks.Go(func() { // Stops with the poll.
+		for syncx.Sleep(ctx, t.Election/100) {
+			if rep.View().Self {
+				cancel()
+			}
+		}
+	})
 	var opinions atomic.Int64 // of the other voters
 	return syncx.Map(voters, func(r *wire.Replica) *wire.CanvassReply {
 		if r.GetId() == rep.ID {

@@ -55,3 +55,37 @@ func TestFailover_DistantVoters(t *testing.T) {
 		})
 	}
 }
+
+// The owner freezes and the third voter abstains, so no leader poll gets a majority. A replica that Raft elects
+// meanwhile claims the shard without waiting for its poll.
+func TestFailover_ElectedDuringPoll(t *testing.T) {
+	const owner, candidate, abstainer, ms = 0, 1, 2, time.Millisecond
+	harness.Run(t, 3, &nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
+		for round := range 16 {
+			c.PinOwner(1, owner)
+			time.Sleep(4*time.Second + time.Duration(round)*43*ms)
+			// A replica abstains until it has heard from a leader.
+			c.Kill(abstainer)
+			c.Pause(owner)
+			restarted := make(chan error, 1)
+			go func() { restarted <- c.TryRestart(abstainer) }() // Stops once the node has joined.
+			term := c.Term(1, candidate)
+			elected := time.Now()
+			for began := time.Now(); c.Owner(1) <= owner && time.Since(began) < time.Minute; {
+				time.Sleep(5 * ms)
+				if now := c.Term(1, candidate); now != term {
+					term = now
+					elected = time.Now()
+				}
+			}
+			if got, want := time.Since(elected), 150*ms; got > want {
+				t.Errorf("got an owner %v after the election, want at most %v", got, want)
+			}
+			c.Resume(owner)
+			if err := <-restarted; err != nil {
+				t.Fatal(err)
+			}
+			c.AwaitReady()
+		}
+	})
+}
