@@ -239,7 +239,9 @@ type Config struct {
 	//
 	// Absences add up if they are less than 2 min apart, or less than half of ReplaceAfter if that
 	// is shorter. A new replica that has not caught up within ReplaceAfter is tried on another
-	// node. As with MaxMoves, the value of the node that owns the system shard applies.
+	// node. A node that restarts and runs no Own may still be warming up, so for ReplaceAfter it
+	// gives up no replica for the sake of a shard's second worker. As with MaxMoves, the value of
+	// the node that owns the system shard applies.
 	ReplaceAfter time.Duration
 	// StallTimeout is how long a write or sync of the node's database may hang, 100 ms to 1 h. Zero
 	// means 5 s. After the timeout, the node gives up the shards that it owns so that other nodes

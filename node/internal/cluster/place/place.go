@@ -8,8 +8,8 @@ type Node struct {
 	Weight   int // relative capacity, at least 1
 	State    State
 	// New marks a node that has been Usable only briefly or is likely to go soon. It can replace a
-	// lost replica or become a shard's only worker. It gets no other replica that another node could
-	// keep, and none beside a single healthy replica on a lasting disk.
+	// lost replica or become a shard's only live worker. It gets no other replica that another node
+	// could keep, and none beside a single healthy replica on a lasting disk.
 	New    bool
 	Young  bool // ephemeral and only just started, whereas all nodes are New for a new planner or cluster
 	Brief  bool // Away only briefly: keeps its replicas, whichever other node leaves
@@ -28,6 +28,10 @@ type Node struct {
 	// WarmingUp marks an Idle node that has restarted lately, and may yet run Own. Replicas are copied
 	// meanwhile to give a shard its first worker, but not for the sake of successors.
 	WarmingUp bool
+	// Paused marks a node that runs no Own at this moment, even if it still counts as a worker.
+	Paused bool
+	// Shaky marks a New node whose last processes have all ended early.
+	Shaky bool
 }
 
 // State is what may be done with a node's replicas.

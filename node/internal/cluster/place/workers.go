@@ -116,14 +116,18 @@ func (p *plan) addWorker(s int) {
 
 // workerFor returns the least loaded worker that can take a replica of shard s from a node that may give
 // one, and the fullest such node. Both are -1 if there is none. A new or unfit worker is the last resort
-// of a shard without any worker, whose work would otherwise stop for the whole probation.
+// of a shard without any worker, whose work would otherwise stop for the whole probation. A new worker also
+// stands in for absent workers, but an unfit or crash-looping worker is no better than their return.
 func (p *plan) workerFor(s int, mayGive func(n int) bool) (from, to int) {
 	from, to = -1, -1
 	nodes := p.shards[s].nodes
 	hasWorker := p.workers(nodes) > 0
+	hasLiveWorker := slices.ContainsFunc(nodes, func(n int) bool { return !p.nodes[n].Idle && p.nodes[n].State == Usable })
 	for n, x := range p.nodes {
-		unsuited := hasWorker && (x.New || x.Unfit)
-		if x.Idle || unsuited {
+		unsuited := hasLiveWorker && x.New || hasWorker && (x.Shaky || x.Unfit)
+		// In a rollout of equal nodes that call Own late, the last nodes still count as workers when the
+		// first are idle. A copy to those paused nodes would start no work.
+		if x.Idle || x.Paused || unsuited {
 			continue
 		}
 		accepts := p.free(nodes, n) && !p.isSlow(s, n)
@@ -147,11 +151,11 @@ func (p *plan) byMerit(a, b int) int {
 }
 
 // risksQuorum reports whether a move would give shard s a second replica on probation, or put its only
-// lasting copy on probation. The processes of a failing rollout disappear together, and take their disks along.
+// copy on probation. The processes of a failing rollout disappear together, and take their disks along.
 func (p *plan) risksQuorum(s, from, to int) bool {
 	onProbation := func(n int) bool { return n != from && p.nodes[n].Recent }
 	addsOne := p.nodes[to].New && onProbation(to) // A preview clears New to show the moves that only wait.
-	return addsOne && (p.lone(s) || slices.ContainsFunc(p.shards[s].nodes, onProbation))
+	return addsOne && (len(p.shards[s].voting()) == 1 || slices.ContainsFunc(p.shards[s].nodes, onProbation))
 }
 
 // orderWorkersFirst puts each shard's workers before its idle nodes. The order also decides which

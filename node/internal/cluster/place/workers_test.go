@@ -189,16 +189,17 @@ func (c *cluster) checkInheritance(selected func(Shard) bool) error {
 	return nil
 }
 
-// A shard's absent workers are replaced only after a restart's time, and only by a fit, proven worker
-// that keeps the zones apart. A replacement for another reason prefers a worker too.
+// A shard's absent workers are replaced only after a restart's time, and only by a fit worker that is not
+// crash-looping and keeps the zones apart. A replacement for another reason prefers a worker too.
 func TestNext_AbsentWorker(t *testing.T) {
 	for name, tt := range map[string]struct {
-		nodes, want string
-		unfit       bool
+		nodes, want  string
+		unfit, shaky bool
 	}{
 		"Away":            {nodes: "w/a!away x/a", want: "x"},
 		"Restarting":      {nodes: "w/a!brieflyaway x/a", want: "w"},
-		"NewStandIn":      {nodes: "w/a!away x/a!new", want: "w"},
+		"NewStandIn":      {nodes: "w/a!away x/a!new", want: "x"},
+		"ShakyStandIn":    {nodes: "w/a!away x/a!new", shaky: true, want: "w"},
 		"UnfitStandIn":    {nodes: "w/a!away x/a", unfit: true, want: "w"},
 		"StandInAddsZone": {nodes: "w/a!away x/d", want: "x"},
 		"StandInCrowds":   {nodes: "w/a!away x/b", want: "w"},
@@ -207,6 +208,8 @@ func TestNext_AbsentWorker(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			in := Input{Replicas: 3, Moves: 9, Nodes: nodes(t, tt.nodes+" b/b c/c spare/a*9"), Shards: shards("spare,b,c!busy w,b,c")}
 			in.Nodes[1].Unfit = tt.unfit
+			in.Nodes[1].Shaky = tt.shaky
+			in.Nodes[1].Recent = in.Nodes[1].New
 			for i := 2; i < len(in.Nodes); i++ {
 				in.Nodes[i].Idle = true
 			}
@@ -325,7 +328,6 @@ func TestNext_NewWorker(t *testing.T) {
 		"TwoOnProbation":     {"a!new b!new c w!new", "a,b,c", []string{"a", "b", "w"}, ""},
 		"OldWorkerFirst":     {"a b c w*9!new wo", "a,b,c", []string{"w"}, "wo"},
 		"SecondWorker":       {"a b wo w!new", "wo,a,b", []string{"w"}, ""},
-		"OnlyLastingCopy":    {"a b c w!new", "a", []string{"w"}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			in := Input{Moves: 9, Nodes: nodes(t, tt.nodes), Shards: shards(tt.layout + "!busy " + tt.layout)}
@@ -345,5 +347,44 @@ func TestNext_NewWorker(t *testing.T) {
 				t.Errorf("got the preferred owner %q, want %q", got, tt.want)
 			}
 		})
+	}
+}
+
+// A shard's only copy does not move to a worker on probation, whose crash would cost all data.
+func TestNext_OnlyCopyAwaitsProbation(t *testing.T) {
+	for name, tt := range map[string]struct{ ephemeral, recovered bool }{
+		"LastingDisk": {},
+		"Ephemeral":   {ephemeral: true},
+		"Recovered":   {recovered: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			in := Input{Replicas: 1, Moves: 9, Nodes: nodes(t, "a w!new"), Shards: shards("a!busy a")}
+			in.Nodes[0].Idle = true
+			in.Nodes[0].Ephemeral = tt.ephemeral
+			in.Nodes[1].Recent = true
+			in.Shards[1].Recovered = tt.recovered
+			if got := Next(in); len(got) > 0 {
+				t.Errorf("got the moves %v during the probation, want none", got)
+			}
+			in.Nodes[1].New = false
+			in.Nodes[1].Recent = false
+			if got := Next(in); len(got) != 1 {
+				t.Errorf("got the moves %v after the probation, want one", got)
+			}
+		})
+	}
+}
+
+// A shard without any worker is copied only to a worker that can run its work now.
+func TestNext_PausedWorker(t *testing.T) {
+	for _, paused := range []bool{false, true} {
+		in := Input{Replicas: 3, Moves: 9, Nodes: nodes(t, "a b c w!new"), Shards: shards("a,b,c!busy a,b,c")}
+		for i := range 3 {
+			in.Nodes[i].Idle = true
+		}
+		in.Nodes[3].Paused = paused
+		if got := Next(in); (len(got) == 0) != paused {
+			t.Errorf("paused = %v: got the moves %v, want a move only to a worker that runs Own", paused, got)
+		}
 	}
 }

@@ -46,7 +46,7 @@ func (p *Planner) knownNodes(m *topology.Map, used, votes map[string]bool, proba
 		all[x.ID] = place.Node{
 			ID: x.ID, Zone: x.Zone, Weight: max(int(x.Weight), 1), State: state,
 			New: x.Shaky, Young: x.Ephemeral && youngerThan(peer.Probation), OnProbation: x.Ephemeral && recent, Recent: recent,
-			Ephemeral: x.Ephemeral, Unfit: fitness.UnfitForShards(x), NoRoom: x.Low,
+			Ephemeral: x.Ephemeral, Unfit: fitness.UnfitForShards(x), NoRoom: x.Low, Shaky: x.Shaky,
 		}
 	}
 	for id, x := range all {

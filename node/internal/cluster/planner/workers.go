@@ -40,6 +40,7 @@ func (h workerHistory) markIdle(in place.Input, member func(id string) (membersh
 			works = justRestarted && slices.ContainsFunc(in.Shards[1:], prefers)
 		}
 		in.Nodes[i].Idle = !works
+		in.Nodes[i].Paused = !m.Runs
 	}
 }
 

@@ -64,7 +64,7 @@ func TestLayout_WorkersOfOneZone(t *testing.T) {
 // keeps a node that counts as a worker.
 func TestLayout_SlowWarmUp(t *testing.T) {
 	const nodes, warmUp = 5, 45 * time.Second
-	for name, interval := range map[string]time.Duration{"OneAtATime": time.Minute, "Overlapping": 13 * time.Second} {
+	for name, interval := range map[string]time.Duration{"OneAtATime": time.Minute, "Overlapping": 10 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			runLayout(t, layout{zones: strings.Repeat("A", nodes), shards: 10}, func(t *testing.T, s *service) {
 				time.Sleep(40 * time.Second)
@@ -89,6 +89,26 @@ func TestLayout_SlowWarmUp(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Equal nodes restart in quick succession, so the first are idle while the last still count as workers. No node
+// runs Own yet, so a copy would help no shard.
+func TestLayout_AllNodesWarmUp(t *testing.T) {
+	const nodes = 5
+	runLayout(t, layout{zones: strings.Repeat("A", nodes), shards: 10}, func(t *testing.T, s *service) {
+		time.Sleep(40 * time.Second)
+		s.AwaitSettled()
+		before := s.replicaNodes()
+		for i := range nodes {
+			s.Shutdown(i)
+			s.Restart(i)
+			time.Sleep(5 * time.Second)
+		}
+		time.Sleep(35 * time.Second)
+		if after := s.replicaNodes(); !slices.Equal(after, before) {
+			t.Errorf("the restarts moved replicas from %v to %v", before, after)
+		}
+	})
 }
 
 // replicaNodes describes the nodes of each shard's replicas, without their order.
