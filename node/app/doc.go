@@ -31,6 +31,7 @@
 //  1. /readyz fails, and responses ask clients to close their connections. The server accepts
 //     requests for --shutdown-delay.
 //  2. Meanwhile, the node hands its work over. It still serves calls, and forwards requests.
+//     Calls that the hand-over ends, such as Lead and a pool's Own, return only after the delay.
 //  3. WebSockets and the event streams of GET requests end, and other requests finish.
 //  4. The context of the [SetupFunc] and of [App.Go] ends, and the functions of Go return.
 //  5. The node shuts down.

@@ -16,8 +16,12 @@ func (s *Service) stopWork(ctx context.Context) error {
 	defer cancel()
 	// The hand-over does not wait for the delay, because some platforms kill the process as soon as the default
 	// delay ends. The node forwards the requests that still arrive.
+	endDelay := bridge.BeginStopDelay(s.Node)
 	var delay sync.WaitGroup
-	delay.Go(func() { s.awaitLoadBalancer(ctx) }) // Stops after the delay.
+	delay.Go(func() { // Stops after the delay.
+		defer endDelay()
+		s.awaitLoadBalancer(ctx)
+	})
 	err := s.handOver(ctx)
 	delay.Wait()
 	s.finishRequests(ctx)

@@ -111,7 +111,6 @@ func Register(ctx context.Context, n *node.Node, s Service, opts *RegisterOption
 	})
 
 	returned := make(chan struct{})
-	defer close(returned)
 	remove, err := bridge.OnHandOver(n, func(limit context.Context) error {
 		cancel(fmt.Errorf("register %q: %w", s.Name, node.ErrClosed))
 		select {
@@ -125,8 +124,10 @@ func Register(ctx context.Context, n *node.Node, s Service, opts *RegisterOption
 	}
 	defer remove()
 
-	err = bridge.WorkEnded(ctx, n, fmt.Sprintf("the registration of service %q", s.Name), r.run(running))
+	err = r.run(running)
 	time.Sleep(time.Until(r.delistedAt.Add(r.opts.Linger)))
+	close(returned) // The hand-over must not wait for WorkEnded.
+	err = bridge.WorkEnded(ctx, n, fmt.Sprintf("the registration of service %q", s.Name), err)
 	if r.delistErr != nil {
 		return errors.Join(err, fmt.Errorf("delist %q: %w", s.Name, r.delistErr))
 	}

@@ -73,5 +73,6 @@ func (p *Pool) taskError(ctx context.Context, verb string, err error) error {
 	if cause := context.Cause(ctx); cause != nil && errors.Is(err, cause) {
 		return bridge.WorkEnded(ctx, p.n, fmt.Sprintf("the work of pool %q", p.name), cause)
 	}
+	bridge.AwaitStopDelay(ctx, p.n, err)
 	return fmt.Errorf("%s pool %q: %w", verb, p.name, err)
 }

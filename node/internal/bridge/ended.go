@@ -19,11 +19,13 @@ const (
 )
 
 // WorkEnded takes the result of a call that runs until ctx ends, such as Own, and returns the result for
-// the user. If ctx has ended the call, the result also matches ctx.Err.
+// the user. If ctx has ended the call, the result also matches ctx.Err. If the hand-over has ended the
+// call, WorkEnded may wait; see AwaitStopDelay.
 //
 // If ctx also has a deadline, WorkEnded warns that the work has stopped. Such a context usually belongs to
 // a start-up hook, and the go statement in that hook drops the result.
 func WorkEnded(ctx context.Context, n Node, work string, err error) error {
+	AwaitStopDelay(ctx, n, err)
 	// If the library has made the call, the public call around it reports the end.
 	if ctx.Err() == nil || !errors.Is(err, context.Cause(ctx)) || base.IsBackground(ctx) {
 		return err
