@@ -10,6 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // A Queue admits one kind of call. It is safe for concurrent use.
@@ -56,7 +57,7 @@ func (q *Queue) Enter(ctx context.Context, c Call) (*Ticket, error) {
 		t.Leave(false)
 		return nil, nil
 	case cause != nil:
-		return nil, q.abandon(t, cause)
+		return nil, q.abandon(ctx, t, cause)
 	case t.began.IsZero(): // The call was evicted.
 		return nil, q.errRefused
 	}
@@ -136,24 +137,24 @@ func await(ctx context.Context, turn <-chan struct{}, d *demand) error {
 	case <-d.Urgent:
 		return errUrgent
 	case <-ends.Parent:
-		return context.Cause(callctx.ParentOf(ctx))
+		return syncx.Cause(callctx.ParentOf(ctx))
 	case <-ends.Node:
 	case <-ends.Hold:
 	case <-ends.Timeout:
 	}
 	<-ctx.Done() // The context learns of its end a moment after those channels.
-	return context.Cause(ctx)
+	return syncx.Cause(ctx)
 }
 
 // abandon removes a call whose context has ended during its wait, and returns the call's error.
-func (q *Queue) abandon(t *Ticket, cause error) error {
+func (q *Queue) abandon(ctx context.Context, t *Ticket, cause error) error {
 	q.mu.Lock()
 	now := time.Now()
 	overloaded := t.line != nil && t.timeLeft(now) <= 0 && t.lane.expire(t, now)
 	t.leaveLocked(false)
 	q.mu.Unlock()
 	if !overloaded {
-		return fmt.Errorf("%w: %w", base.ErrNoQuorum, cause)
+		return fmt.Errorf("%w: %w", base.NotDone(ctx), cause)
 	}
 	q.refusals.Add()
 	return &refusal{what: q.policy.what, cause: cause}
