@@ -30,8 +30,8 @@ type stopWaits struct {
 // callbacks return promptly. If ctx ends first, the remaining steps are cut short and the error
 // includes the cause of ctx. The node is closed in every case.
 //
-// A second call waits for the first, and returns its result. If the context of the second call ends
-// before that, the node is closed at once, so do not pass a context that a signal has canceled.
+// A second call during the steps waits for the first, and returns its result. If its context ends during
+// that wait, the node is closed at once. A context that a signal has already canceled sets no limit.
 //
 // The functions registered with [Node.OnShutdown] run first. Pools hand their partitions over there.
 //
@@ -89,11 +89,16 @@ func (n *Node) Shutdown(ctx context.Context) error {
 // A second run of the steps would skip those that are in progress, and close the node before the peers
 // know that it leaves.
 func (n *Node) awaitShutdown(ctx context.Context) error {
+	ended := ctx.Done()
+	// A deferred call in main commonly gets the context that the signal has canceled.
+	if _, hasDeadline := ctx.Deadline(); ctx.Err() != nil && !hasDeadline {
+		ended = nil
+	}
 	select {
 	case <-n.rt.Ctx.Done():
 		err, _ := n.life.shutdownErr.Load().(error)
 		return err
-	case <-ctx.Done():
+	case <-ended:
 		return syncx.Cause(ctx)
 	}
 }

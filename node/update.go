@@ -95,7 +95,7 @@ func (s *Shard) Add(ctx context.Context, key string, delta int64) (int64, error)
 // were deleted. Other errors are those of [Shard.Put].
 //
 // If prefix also covers the library's records, as "" and "o" do, DeletePrefix first lists the keys of
-// each change, and deletes up to 128 records in it. A record that is created meanwhile may remain.
+// each change, and deletes up to 128 records of any size in it. A record that is created meanwhile may remain.
 func (s *Shard) DeletePrefix(ctx context.Context, prefix string) (deleted int64, r Revision, err error) {
 	if len(prefix) > fsm.MaxKey {
 		return 0, 0, fmt.Errorf("delete prefix: %w: the prefix has %d bytes, at most %d are allowed", ErrTooLarge, len(prefix), fsm.MaxKey)

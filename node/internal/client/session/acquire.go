@@ -278,6 +278,7 @@ func (a *acquisition) awaitGrant(ctx context.Context) (result *fsmpb.Result, _ e
 		ctx, cancel = context.WithTimeoutCause(ctx, a.req.Wait, errWaitTimeout)
 		defer cancel()
 	}
+	caller := ctx
 	ctx, leave := a.session.manager.waiters.Join(ctx, a.req.lane(), a.blocker.GetToken())
 	defer func() { leave(result != nil && result.GetStatus() == fsmpb.Result_OK) }()
 	a.session.manager.listener.queued.Add(1)
@@ -290,7 +291,8 @@ func (a *acquisition) awaitGrant(ctx context.Context) (result *fsmpb.Result, _ e
 		switch {
 		case errors.Is(err, errWaitTimeout):
 			return nil, a.heldError()
-		case errors.Is(err, base.ErrOverloaded) && ctx.Err() != nil:
+		case errors.Is(err, base.ErrOverloaded) && ctx.Err() != nil && caller.Err() == nil:
+			// The waiter was shed. In an errgroup, the same error may instead be the cause of the caller's context.
 			return nil, a.req.refusal(a.waitError(context.Cause(ctx)))
 		case err != nil:
 			// The call was waiting behind another holder. That is not a failure to reach an owner.

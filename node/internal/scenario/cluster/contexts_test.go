@@ -164,8 +164,9 @@ func TestErrors_MatchTheirContext(t *testing.T) {
 		}
 	}
 	for name, newContext := range map[string]func(*testing.T, *node.Node) context.Context{
-		"HandOver": canceledWith(node.ErrHandedOver),
-		"Errgroup": canceledWith(fmt.Errorf("lead: %w", node.ErrClosed)),
+		"HandOver":   canceledWith(node.ErrHandedOver),
+		"Errgroup":   canceledWith(fmt.Errorf("lead: %w", node.ErrClosed)),
+		"Overloaded": canceledWith(node.ErrOverloaded),
 		"TimeoutCause": func(t *testing.T, _ *node.Node) context.Context {
 			ctx, cancel := context.WithTimeoutCause(t.Context(), after, errSlow)
 			t.Cleanup(cancel)

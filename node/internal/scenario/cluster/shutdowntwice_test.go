@@ -34,7 +34,12 @@ func TestShutdown_SecondCall(t *testing.T) {
 						<-ctx.Done()
 						return context.Cause(ctx)
 					})
-					deferred <- n.Shutdown(ctx)
+					signaled, cancel := context.WithCancel(ctx)
+					defer cancel()
+					if round%2 == 1 { // main passes on the context that the signal has canceled.
+						cancel()
+					}
+					deferred <- n.Shutdown(signaled)
 				}()
 				time.Sleep(5*time.Second + time.Duration(round)*23*time.Millisecond)
 				harness.WantErr(t, "the first call", n.Shutdown(ctx), nil)
