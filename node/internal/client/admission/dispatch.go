@@ -78,13 +78,14 @@ func (q *Queue) dispatchLocked(l *lane, now time.Time) {
 		q.startLocked(t, now)
 		t.wake()
 	}
-	if l.lingers(now) {
+	switch {
+	case l.lingers(now):
 		q.revisitLocked(l)
-		return
-	}
-	l.overloaded = miss{}
-	if l.begun() == 0 {
+	case l.begun() == 0:
 		delete(q.lanes, l.id)
+	// An overload ends once no call waits. The waiters of a lock count as running, but still wait.
+	case !q.policy.waitsAtOwner:
+		l.overloaded = miss{}
 	}
 }
 

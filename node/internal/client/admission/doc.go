@@ -1,10 +1,12 @@
 // Package admission keeps a node working at its capacity when its callers ask for more. A [Queue] makes
 // calls wait before they have cost anything, and refuses only calls that would miss their deadlines.
-// Calls without a deadline are never refused, and calls marked by base.InBackground never even wait.
+// Calls without a deadline are refused only because of [Call.MaxWait] or an entity's limit on calls.
+// Calls marked by base.InBackground never even wait.
 //
 // Calls that depend on the same shard or key share a lane. They wait in order, but those with earlier
-// deadlines get every other turn, and late calls come last, newest first. A call begins once three
-// rules agree, which Queue.hasRoomLocked combines:
+// deadlines get every other turn, and late calls come last, newest first. A call that continues admitted
+// work begins at once, and so does a quiet key's call while the processors are idle (Queue.enqueue). Any
+// other call begins once three rules agree, which Queue.hasRoomLocked combines:
 //
 //   - The window (window.go) protects the node's processors and memory. It grows quickly while calls
 //     wait beside idle processors. Each lane is entitled to an equal part.

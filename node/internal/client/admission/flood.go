@@ -31,6 +31,7 @@ const (
 // rate of small puts costs shards their leases.
 type flood struct {
 	// closures has the lanes that refuse newcomers without the queue's mutex, on which those would pile up.
+	// Groups share 64 slots. A lane that loses its slot to another lane merely takes the mutex again.
 	closures [64]atomic.Pointer[closure]
 	refused  atomic.Int64
 	active   atomic.Bool // timeout is set

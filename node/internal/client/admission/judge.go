@@ -20,11 +20,14 @@ const (
 
 // judge applies the backlog rule to a call that has not begun. The call waits if the backlog must shrink
 // first. It yields to other calls if it will probably miss its deadline. The package comment has the states.
+//
+// A call that passes in Queue.enqueue is never judged. The timeout comes from timeoutOf, which ignores
+// MaxWait, because the rule asks whether the call can finish.
 func (l *lane) judge(d *demand, now time.Time) (waits, yields bool) {
 	timeout := l.timeoutOf(d, now)
 	switch {
-	// An empty lane would get no new sample, and the samples of a hot key say nothing about a bystander.
-	case l.begun() < max(l.policy.unjudged, 1), l.keys.isBystander(d.KeyHash):
+	// An empty lane would get no new sample, and the samples of a hot key say nothing about other keys.
+	case l.begun() < max(l.policy.unjudged, 1), l.keys.isBystander(d.KeyHash), l.isQuiet(d.KeyHash):
 	case l.limited.covers(now, timeout/limitReach):
 		return l.judgeLimited(timeout, d.age(now))
 	case l.backedUp.covers(now, timeout):

@@ -2,14 +2,12 @@ package admission
 
 import "time"
 
-// The rules share these factors.
-const (
-	// nearly is the share from which a delay or a cost counts as equal to another. Measurements
-	// and the deadlines of similar calls vary by about that much.
-	nearly = 7.0 / 8
-	// notable is the share of a timeout from which a delay is evidence, and no longer noise.
-	notable = 1.0 / 5
-)
+// nearly is the share from which a delay or a cost counts as equal to another. Measurements
+// and the deadlines of similar calls vary by about that much.
+const nearly = 7.0 / 8
+
+// notable is the share of a timeout from which a delay is evidence, and no longer noise.
+const notable = 1.0 / 5
 
 // missMemory is the number of timeouts for which a miss counts. Without this bound, callers that
 // retry could keep a lane overloaded although all of them would meet their deadlines.

@@ -36,6 +36,8 @@ type Policy struct {
 	patience time.Duration
 	serial   bool // each lane is a key whose calls run one at a time, and has the whole limit
 	maxLane  int  // if set, limits the waiting and running calls of a lane together
+	// waitsAtOwner is set if the running calls wait in their shard. See Waiters.
+	waitsAtOwner bool
 }
 
 func (p *Policy) isLarge(cost int) bool { return p.largeLimit > 0 && cost >= largeCost }
@@ -63,13 +65,15 @@ func ForPages() Policy {
 	return p
 }
 
-// ForHandlers returns the policy for requests that run a handler of the user.
+// ForHandlers returns the policy for requests that run a handler of the user. A handler that has run for
+// 100 ms is taken to be waiting for something other than a processor.
 func ForHandlers(what string) Policy {
 	return Policy{what: what, limit: handlersPerProcessor * processors(), growth: fastGrowth, unjudged: shortQueue, patience: 100 * time.Millisecond}
 }
 
 // ForEntities returns the policy for the calls to each single entity, which accepts maxCalls at once.
-// The limit grows slowly, because each call in progress makes the entity's writes larger.
+// The limit grows slowly, because each call in progress makes the entity's writes larger. It begins at
+// 128 calls, which can share one write, and gains one call for each millisecond in which calls wait.
 func ForEntities(maxCalls int) Policy {
 	return Policy{what: "calls to the entity", limit: 128, growth: time.Millisecond, unjudged: shortQueue, serial: true, maxLane: maxCalls}
 }

@@ -161,12 +161,10 @@ func (q *Queue) abandon(ctx context.Context, t *Ticket, cause error) error {
 }
 
 func (q *Queue) laneLocked(id LaneID) *lane {
-	l := q.lanes[id]
-	if l == nil {
-		l = &lane{id: id, policy: &q.policy, byKey: map[uint64]int{}}
-		q.lanes[id] = l
+	if q.lanes[id] == nil {
+		q.lanes[id] = &lane{id: id, policy: &q.policy, byKey: map[uint64]int{}}
 	}
-	return l
+	return q.lanes[id]
 }
 
 func (q *Queue) newTicket(l *lane, d *demand) *Ticket {

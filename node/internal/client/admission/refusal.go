@@ -36,7 +36,8 @@ func (q *Queue) Refuse(ctx context.Context) error {
 	}
 	q.pausing.Add(1)
 	defer q.pausing.Add(-1)
-	// The caller keeps half of its time for a fallback.
+	// The caller keeps half of its time for a fallback. The least pause of a millisecond keeps callers
+	// with almost no time from spinning.
 	syncx.Sleep(ctx, min(pause, max(demandOf(ctx, Call{}).timeout/2, time.Millisecond)))
 	return q.errRefused
 }

@@ -67,4 +67,6 @@ func (p *schedulerProbe) delay(now time.Time) time.Duration {
 
 func (p *schedulerProbe) busy(now time.Time) bool { return p.delay(now) > 0 }
 
+// processors returns the factor of the limits. The rules are tuned on two processors, so a single processor
+// gets the same limits.
 func processors() int { return max(runtime.GOMAXPROCS(0), 2) }

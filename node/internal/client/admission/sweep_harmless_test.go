@@ -4,12 +4,14 @@ package admission
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
@@ -104,15 +106,85 @@ func TestSweep_HotKeys(t *testing.T) {
 	})
 }
 
-// The quick answers for other keys do not hide the backlog of a hot key, whose handler ignores its context.
+// hotKey returns twice the calls that a key's handler can serve. The handler ignores its context.
+func hotKey(each, length time.Duration) *stream {
+	return &stream{serve: serial(each, 0), count: int(2 * length / each), every: each / 2, timeout: 10 * time.Second}
+}
+
+// The quick answers for other keys do not hide the backlog of a hot key.
 func TestQueue_HotKeyKeepsItsRate(t *testing.T) {
-	for name, hidden := range map[string]bool{"Deadlines": false, "Cancellations": true} {
+	for name, c := range map[string]struct {
+		hidden    bool
+		otherRate float64
+	}{
+		"Deadlines":                    {false, 5},
+		"Cancellations":                {true, 5},
+		"DeadlinesBesideManyCalls":     {false, 200},
+		"CancellationsBesideManyCalls": {true, 200},
+	} {
 		inBubble(t, name, func(t *testing.T) {
 			const each, length = 10 * time.Millisecond, 80 * time.Second
-			tenant := &stream{serve: serial(each, 0), count: int(2 * length / each), every: each / 2, timeout: 10 * time.Second, cancels: hidden}
-			others := steady(parallel(2*time.Millisecond), 5, length, time.Second)
+			tenant := hotKey(each, length)
+			tenant.cancels = c.hidden
+			others := steady(parallel(2*time.Millisecond), c.otherRate, length, time.Second)
 			offer(t, ForHandlers("calls"), tenant, others)
 			tenant.wantSuccesses(t, int(length/each)*7/10)
+			others.wantSuccesses(t, others.count)
+		})
+	}
+}
+
+// Other keys pass a hot key even if many of them have a long poll in flight.
+func TestQueue_HotKeyBesideLongPolls(t *testing.T) {
+	for _, keys := range []int{10, 40, 100} {
+		inBubble(t, fmt.Sprint(keys), func(t *testing.T) {
+			const length = time.Minute
+			polls := &stream{serve: parallel(length), count: keys, manyKeys: true}
+			tenant := hotKey(20*time.Millisecond, length)
+			others := steady(parallel(2*time.Millisecond), 3, length, tenant.timeout)
+			offer(t, ForHandlers("calls"), tenant, polls, others)
+			others.wantSuccesses(t, others.count)
+		})
+	}
+}
+
+// The calls for other keys do not join a hot key's line because the processors are busy for a moment.
+func TestQueue_HotKeyAndBusyMoments(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const length = time.Minute
+		q := New(ForHandlers("calls"), &base.Refusals{})
+		for at := time.Second; at < length; at += time.Second {
+			time.AfterFunc(at, func() { q.scheduler.observe(time.Now().Add(-busyDelay), time.Now()) })
+		}
+		tenant := hotKey(20*time.Millisecond, length)
+		tenant.call.MaxWait = routedWait
+		others := steady(parallel(2*time.Millisecond), 100, length, 10*time.Second)
+		others.call = tenant.call
+		offerTo(t, q, tenant, others)
+		others.wantSuccesses(t, others.count)
+	})
+}
+
+// Batches that are cancelled in short succession, or gradually, are no hidden timeouts.
+func TestQueue_StaggeredCancellations(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct{ apart, every time.Duration }{
+		"TwoGroups": {apart: 20 * ms},
+		"Gradual":   {every: 10 * time.Microsecond},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			serve, capacity := disk(50*ms, 1)
+			others := steady(serve, capacity/5, 4*time.Second, 500*ms)
+			others.call.Attempt = attemptTimeout
+			streams := []*stream{others}
+			for i := range time.Duration(6) {
+				after := (i/2+1)*time.Second + i%2*c.apart
+				streams = append(streams, &stream{
+					call: others.call, serve: serve, count: 2000,
+					after: after, every: c.every, timeout: 65 * ms, cancels: true, manyKeys: true,
+				})
+			}
+			offer(t, ForShards("calls"), streams...)
 			others.wantSuccesses(t, others.count)
 		})
 	}

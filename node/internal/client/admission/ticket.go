@@ -90,6 +90,7 @@ func (t *Ticket) count(sign int) {
 	if t.line != &l.running && t.line != &l.overdue {
 		t.queue.waiting += sign
 	} else if l.runsHandlers() {
+		l.squares += 2*sign*l.byKey[t.KeyHash] + 1 // (n±1)² = n² ± 2n + 1
 		l.byKey[t.KeyHash] += sign
 		if l.byKey[t.KeyHash] == 0 {
 			delete(l.byKey, t.KeyHash)

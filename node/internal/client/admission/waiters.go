@@ -28,7 +28,7 @@ type Waiters struct{ queue *Queue }
 
 // NewWaiters returns the admission for the waiters of one node in one shard.
 func NewWaiters(refusals *base.Refusals) Waiters {
-	return Waiters{New(Policy{what: "waiters"}, refusals)}
+	return Waiters{New(Policy{what: "waiters", waitsAtOwner: true}, refusals)}
 }
 
 // Check returns ErrOverloaded if a call should not join the lock's queue. If wait is positive, it
@@ -100,9 +100,7 @@ func (w Waiters) leave(t *Ticket, granted bool) {
 			w.thinLocked(l, now)
 		}
 	}
-	if l.begun() == 0 {
-		w.queue.dispatchLocked(l, now) // This forgets the lane once its overload has ended.
-	}
+	w.queue.dispatchLocked(l, now) // This forgets an empty lane once its overload has ended.
 }
 
 // thinLocked withdraws the waiters that would expire near the head of the queue. By the first

@@ -92,3 +92,22 @@ func TestWaiters_LongHolder(t *testing.T) {
 		}
 	})
 }
+
+// An overload lasts while the lock has waiters, even if its queue was empty for a moment before.
+func TestWaiters_OverloadLastsWithWaiters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := NewWaiters(&base.Refusals{})
+		changing := func(i int) uint64 { return uint64(1 + i/5) }
+		waitInVain(w, 2000, changing)
+		_, leave := w.Join(t.Context(), LaneID{}, 0)
+		time.Sleep(time.Second)
+		if got := waitInVain(w, 500, changing); got < 450 {
+			t.Errorf("%d waiters were refused, want at least 450", got)
+		}
+		leave(false)
+		time.Sleep(time.Second)
+		if got := len(w.queue.lanes); got != 0 {
+			t.Errorf("got %d lanes after a calm second, want none", got)
+		}
+	})
+}

@@ -64,6 +64,7 @@ func (q *Queue) limitLocked(l *lane, cost int, now time.Time) int {
 	// The growth pauses for as long as the processors have been busy on and off, because the probes often
 	// miss that another process has the processors.
 	paused := now.Sub(w.busy.last) <= min(w.busy.length(), maxRound)
+	// The growth is forgotten only at half of the limit, so that a load near the limit does not keep losing it.
 	calm := q.running <= p.least(cost)/2 && q.waiting == 0
 	slowsDown := p.serial && l.limited.recent(now) // An entity gets slower with each call.
 	switch {
