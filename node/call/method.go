@@ -27,7 +27,7 @@ type Method[Req, Resp any] struct {
 	// bytes of UTF-8. Names that begin with "oarlock/" are reserved.
 	Name string
 	// Idempotent makes a call retry after an unknown outcome. The handler may then run more than
-	// once for a call, and the runs may overlap.
+	// once for a call, and the runs may overlap. If the owner freezes, the retry follows after about 3 s.
 	Idempotent bool
 	// Errors lists the errors of the handler that a caller can match with errors.Is. They are
 	// identified by their texts, which must differ and must not change between versions.
@@ -110,7 +110,8 @@ func (m Method[Req, Resp]) adapt(t *call.Target, fn func(context.Context, string
 
 // Call runs the method's handler on the node that holds the key, which has up to 1024 bytes. The
 // handler runs at most once, unless the method is idempotent. While no node can run the handler,
-// Call waits until ctx ends. Without a deadline, a call gets Config.RequestTimeout.
+// Call waits until ctx ends. Without a deadline, a call gets Config.RequestTimeout. If this node
+// cannot reach the owner, a third node relays the call.
 //
 // A call has one of three outcomes:
 //

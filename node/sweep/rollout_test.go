@@ -141,7 +141,11 @@ func TestLoop_Crash(t *testing.T) {
 func TestLoop_BrokenReleaseInRound(t *testing.T) {
 	l := sweep.Loop{Every: day, Concurrency: 2, Timeout: 20 * time.Second}
 	withFleet(t, setting{Loop: l, shards: 12, customers: 2400, work: time.Second, manual: true}, func(t *testing.T, f *fleet) {
-		f.keepKeys(func(shard, _ int, key string) bool { return shard%2 == 0 || key < customer(60) })
+		small := map[int]int{} // one shard of each node, so that any node's share also has unfinished shards
+		f.keepKeys(func(shard, owner int, key string) bool {
+			small[owner] = cmp.Or(small[owner], shard)
+			return small[owner] != shard || key < customer(60)
+		})
 		f.startAll()
 		time.Sleep(40 * time.Second)
 		if took := f.restart(2, hanging(workOn2), time.Minute); took < time.Minute {

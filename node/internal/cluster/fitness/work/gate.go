@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 const (
@@ -119,9 +120,11 @@ func (s *Set) holdsGate(ctx context.Context) bool {
 	}
 	// This comes first, so that keys that arrive meanwhile are not missed. Only a node without keys has to plan.
 	expected := s.hasKeys() || s.unitsArriving()
+	// A loop's first unit may have finished its round, and must not vouch for the units that are still to come.
+	awaitsUnits := s.name.Kind == base.WorkLoop && s.unitsArriving() && !s.overdue()
 	local, j := s.keys(time.Now(), 0), s.judge.Load()
 	hadWork := j.phase != normal || slices.ContainsFunc(local, key.started)
-	if s.cleared(local) {
+	if s.cleared(local) && !awaitsUnits {
 		return false
 	}
 	due := expected || len(local) > 0
