@@ -139,7 +139,7 @@ func BenchmarkLoop_AgainstPool(b *testing.B) {
 	db, err := pgxpool.New(ctx, server.dsn+" pool_max_conns=17")
 	must(b, err)
 	defer db.Close()
-	n, err := node.Open(ctx, node.Config{Dir: b.TempDir(), Bind: "127.0.0.1:0", Bootstrap: 1, Shards: accountShards, Logger: hclog.NewNullLogger()})
+	n, err := node.Open(ctx, node.Config{Name: "bench", Dir: b.TempDir(), Bind: "127.0.0.1:0", Bootstrap: 1, Shards: accountShards, Logger: hclog.NewNullLogger()})
 	must(b, err)
 	defer n.Close()
 	must(b, n.Ready(ctx))

@@ -37,7 +37,10 @@ type run struct {
 
 	callCtx context.Context // outlasts the start of a handover
 	results chan result
-	timer   *time.Timer
+	// wake tells dispatch that the timer has fired or the hold has ended. One plain channel for both makes each key
+	// cheaper.
+	wake  chan struct{}
+	timer *time.Timer
 }
 
 // progress is how far a run has got.
@@ -54,7 +57,7 @@ type progress struct {
 }
 
 func newRun(w *worker, part Part, id loops.ID) *run {
-	r := &run{worker: w, part: part, id: id, warnings: map[string]bool{}, results: make(chan result, resultBuffer)}
+	r := &run{worker: w, part: part, id: id, warnings: map[string]bool{}, results: make(chan result, resultBuffer), wake: make(chan struct{}, 1)}
 	r.log = w.rt.Log.With("name", w.Name, r.unitName(), part.index)
 	r.pending.byName = map[string]*pendingKey{}
 	r.judgment = judgment{tolerance: minTolerance, listings: w.rt.Failures.Attempts(base.Work{Kind: base.WorkListing, Name: w.Name})}
@@ -83,7 +86,8 @@ func (r *run) run(ctx context.Context) error {
 	ctx = base.InCallback(ctx, func() string { return fmt.Sprintf("loop %q in %s %d", r.Name, r.unitName(), r.part.index) })
 	stop := r.outlast(ctx)
 	defer stop()
-	r.timer = time.NewTimer(syncx.Never)
+	r.timer = time.AfterFunc(clockLife, func() { syncx.Wake(r.wake) })
+	defer r.timer.Stop()
 	for ctx.Err() == nil && r.part.Check() == nil {
 		r.step(ctx)
 	}
@@ -107,6 +111,7 @@ func (r *run) outlast(ctx context.Context) (stop func()) {
 	callCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	r.callCtx = callCtx
 	unregister := context.AfterFunc(ctx, func() { // Stops with the run.
+		syncx.Wake(r.wake)
 		if r.part.Check() == nil {
 			syncx.Sleep(callCtx, time.Duration(drainShare*float64(r.rt.Config.DrainTimeout)))
 		}
@@ -144,13 +149,13 @@ func (r *run) step(ctx context.Context) {
 	default:
 		hasNext := !stalled && len(r.page) > 0 && !r.pending.isFull()
 		hasRetry := !stalled && len(r.pending.queue) > 0 && isDue(r.pending.queue[0].due)
-		r.dispatch(ctx, hasNext, hasRetry, wait)
+		r.dispatch(hasNext, hasRetry, wait)
 	}
 }
 
 // dispatch waits until a caller takes the round's next key or the first retry, a result arrives, the time has
-// passed, or ctx ends.
-func (r *run) dispatch(ctx context.Context, hasNext, hasRetry bool, wait time.Duration) {
+// passed, or the hold ends.
+func (r *run) dispatch(hasNext, hasRetry bool, wait time.Duration) {
 	var calls, retries chan call
 	var next, retry call
 	if hasNext {
@@ -175,8 +180,10 @@ func (r *run) dispatch(ctx context.Context, hasNext, hasRetry bool, wait time.Du
 		r.pending.dequeue()
 	case res := <-r.results:
 		r.note(res)
-	case <-r.timer.C:
-	case <-ctx.Done():
+	case <-r.wake:
+	}
+	for len(r.results) > 0 { // This is much cheaper than a select for each result.
+		r.note(<-r.results)
 	}
 }
 
