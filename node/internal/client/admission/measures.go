@@ -24,7 +24,9 @@ type miss struct {
 
 // record replaces the miss, unless the miss is recent and covers more patient calls.
 func (m *miss) record(now time.Time, timeout time.Duration) {
-	if !m.recent(now) || timeout > scale(m.timeout, nearly) {
+	// This margin is half of that of covers. The calls of a busy process arrive with ever less of their time.
+	// With the whole margin, their misses would soon cover no new call.
+	if !m.recent(now) || timeout > scale(m.timeout, (1+nearly)/2) {
 		*m = miss{now, timeout}
 	}
 }
