@@ -39,8 +39,10 @@ func fillAccounts(tb testing.TB, db *database, rows int) {
 		return []any{i + 1, node.ShardOf(strconv.Itoa(i+1), accountShards)}, nil
 	}))
 	must(tb, err)
-	_, err = db.pool.Exec(tb.Context(), "ALTER TABLE accounts ADD PRIMARY KEY (id); CREATE INDEX ON accounts (shard, id); ANALYZE; CHECKPOINT")
-	must(tb, err)
+	for _, statement := range []string{"ALTER TABLE accounts ADD PRIMARY KEY (id)", "CREATE INDEX ON accounts (shard, id)", "VACUUM ANALYZE", "CHECKPOINT"} {
+		_, err = db.pool.Exec(tb.Context(), statement)
+		must(tb, err)
+	}
 }
 
 func listAccounts(ctx context.Context, db *pgxpool.Pool, query string, args ...any) ([]string, error) {
