@@ -46,7 +46,8 @@ func TestMixed_Readme(t *testing.T) {
 	readme := readPages(t)["README.md"]
 	program, commands := blockWith(t, readme, "package main"), blockWith(t, readme, "kill -9")
 	const (
-		before = "export OARLOCK_URL=127.0.0.1:8401\n" // The default, which must follow the ports.
+		// The default URL must follow the ports. The admin port is 1,000 above that of --bind.
+		before = "first=127.0.0.1:7401\nexport OARLOCK_URL=127.0.0.1:$((${first#*:} + 1000))\n"
 		after  = `wait $! || true
 			quotes() { sed -nE 's/.*customer=([^ ]+) price=25 token=([0-9]+).*/\1 \2/p' "$@"; }
 			read -r customer token < <(quotes 3.log | tail -n 1)
@@ -157,7 +158,7 @@ func save(name, text string) string {
 // withFreePorts replaces the ports that the manual uses for three processes.
 func withFreePorts(t *testing.T, script string) string {
 	t.Helper()
-	return strings.NewReplacer(":740", freePortPrefix(t, 2000), ":808", freePortPrefix(t, 2500), ":840", freePortPrefix(t, 1500)).Replace(script)
+	return strings.NewReplacer(":740", freePortPrefix(t, 2000), ":808", freePortPrefix(t, 2600), ":840", freePortPrefix(t, 1500)).Replace(script)
 }
 
 // freePortPrefix returns a colon and four digits that name a free port when 1, 2 or 3 is appended. The
