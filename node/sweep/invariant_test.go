@@ -120,7 +120,8 @@ func randomFault(r *rand.Rand) (name string, _ fault) {
 // No round finishes before each listed key has succeeded or is reported as failing, through random outages,
 // crashes, restarts, bad keys and slow keys. Afterwards, the latest round serves all keys.
 func TestLoop_Invariant(t *testing.T) {
-	for _, seed := range harness.Seeds(8, 100) {
+	overloaded := []uint64{204, 306} // With these seeds, the rounds follow each other without a pause.
+	for _, seed := range append(harness.Seeds(8, 100), overloaded...) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		s := setting{shards: 3, customers: 400, paged: r.IntN(2) == 0, partitions: 6 * r.IntN(2), work: time.Duration(10+r.IntN(600)) * time.Millisecond}
 		s.Loop = sweep.Loop{Every: []time.Duration{5 * time.Second, time.Minute, day}[seed%3], Timeout: 2 * time.Second, Concurrency: 2 + r.IntN(8)}

@@ -249,7 +249,9 @@ func (r *run) note(res result) {
 		k.endReport()
 		delete(r.pending.byName, k.name)
 		if k.latest != k.round {
-			again := &pendingKey{name: k.name, round: k.latest, latest: k.latest, previous: k.round}
+			// The key joins the end of the queue. Rounds without a pause may overtake it every time, and it
+			// would then starve the keys that have failed.
+			again := &pendingKey{name: k.name, round: k.latest, latest: k.latest, previous: k.round, due: time.Now()}
 			r.pending.byName[k.name] = again
 			r.pending.enqueue(again)
 		}
