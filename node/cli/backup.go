@@ -13,6 +13,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/storage/writeback"
 	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
@@ -138,7 +139,7 @@ func (s *stream) backup(name string, info node.BackupInfo) {
 	s.line("Cluster:   %v, format %v", clusterLabel(info.ClusterName, info.Cluster), info.Format)
 	s.line("Contents:  %v of %v, %v, %v", len(info.Shards), count(info.ShardCount, "shard"), count(records, "record"), count(jobs, "job"))
 	if len(info.Missing) > 0 {
-		s.line("Missing:   %v", shardList(info.Missing))
+		s.line("Missing:   %v", base.ShardList(info.Missing))
 	}
 	notes(s, "Warnings", info.Warnings)
 }

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 const (
@@ -22,9 +20,6 @@ func count(n int, noun string) string {
 	}
 	return fmt.Sprintf("%d %s", n, noun)
 }
-
-// shardList returns, for example, "shard 3" or "shards 1-4, 9".
-func shardList(shards []int) string { return base.ShardList(shards) }
 
 func clusterLabel(name, id string) safe {
 	if name == "" {

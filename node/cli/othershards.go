@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 // hintTimeout limits a request that only serves a warning. Errors of such requests are ignored: the token
@@ -36,6 +37,6 @@ func (r *run) warnOfOtherShards(key string, used int) {
 	}
 	if len(others) > 0 {
 		r.log.line("Warning: there is a record %v in %v, but this command used the key's own shard. To reach that record, add --shard %v, or --shard-key with the service's shard key.",
-			key, shardList(others), others[0])
+			key, base.ShardList(others), others[0])
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 const (
@@ -89,7 +90,7 @@ func incomplete(unavailable []int) error {
 	if len(unavailable) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the result is incomplete, because %s did not answer", shardList(slices.Compact(slices.Sorted(slices.Values(unavailable)))))
+	return fmt.Errorf("the result is incomplete, because %s did not answer", base.ShardList(slices.Compact(slices.Sorted(slices.Values(unavailable)))))
 }
 
 // list prints the items whose names begin with the command's argument. It prints what it has, and
@@ -127,7 +128,7 @@ func find[T any](r *run, get pageFunc[T], w admin.Where, kind, name string, iden
 	case len(page.Unavailable) > 0:
 		return item, false, fmt.Errorf("find %s %q: %w: choose its shard with --shard", kind, name, incomplete(page.Unavailable))
 	case len(shards) > 1:
-		return item, false, fmt.Errorf("there is a %s %q in %s: choose one with --shard", kind, name, shardList(shards))
+		return item, false, fmt.Errorf("there is a %s %q in %s: choose one with --shard", kind, name, base.ShardList(shards))
 	}
 	return item, len(shards) == 1, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 func (a *app) poolsCommand() *cobra.Command {
@@ -108,7 +109,7 @@ func unknownHolders(shards []int) error {
 	if len(shards) == 0 {
 		return nil
 	}
-	return fmt.Errorf("some holders are unknown: no answer from %s", shardList(shards))
+	return fmt.Errorf("some holders are unknown: no answer from %s", base.ShardList(shards))
 }
 
 func poolNames(ctx context.Context, c *admin.Client, _ string) []string {

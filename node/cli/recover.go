@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 const recoveryHoldReminder = `Jobs are held after a recovery: the recovered shards run no job, schedule or alarm until you run "jobs resume".`
@@ -129,10 +130,10 @@ func (s *stream) recovered(all []node.RecoveredShard) {
 			ids = append(ids, x.Shard)
 		}
 		oldest := slices.MinFunc(group, func(a, b node.RecoveredShard) int { return a.DataTime.Compare(b.DataTime) })
-		s.line("Recovery: %v, %v%v", date(oldest.Time), shardList(ids), recoveredFrom(oldest))
+		s.line("Recovery: %v, %v%v", date(oldest.Time), base.ShardList(ids), recoveredFrom(oldest))
 	}
 	if len(held) > 0 {
-		s.line("Held:     the jobs of %v", shardList(held))
+		s.line("Held:     the jobs of %v", base.ShardList(held))
 	}
 }
 

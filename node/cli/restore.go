@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
 
@@ -121,17 +122,17 @@ func (s *stream) restoreReport(report node.RestoreReport, paths []string) {
 		}
 	}
 	for _, why := range order {
-		lost = append(lost, text("%v: %v", clip(shardList(byLoss[why])), why))
+		lost = append(lost, text("%v: %v", clip(base.ShardList(byLoss[why])), why))
 	}
 	s.line("Old cluster:  %v", report.FromCluster)
 	s.line("Contents:     %v, %v, %v", count(len(report.Shards), "shard"), count(records, "record"), count(jobs, "job"))
 	for i, path := range paths {
 		if len(bySource[i]) > 0 {
-			s.line("Source:       %v for %v", path, clip(shardList(bySource[i])))
+			s.line("Source:       %v for %v", path, clip(base.ShardList(bySource[i])))
 		}
 	}
 	if missing := bySource[-1]; len(missing) > 0 {
-		s.line("Empty:        %v", shardList(missing))
+		s.line("Empty:        %v", base.ShardList(missing))
 	}
 	s.line("Dropped:      %v, %v, %v", count(sessions, "session"), count(len(locks), "lock"), count(ephemeral, "ephemeral record"))
 	s.line("New tokens:   above %v", report.Base)

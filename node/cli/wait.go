@@ -125,7 +125,7 @@ func describeMoves(moves []admin.Move) string {
 	}
 	var groups []string
 	for _, why := range reasons[:min(len(reasons), maxReasons)] {
-		groups = append(groups, fmt.Sprintf("%s: %s", base.WithSystemShard(shards[why], shardList), why))
+		groups = append(groups, fmt.Sprintf("%s: %s", base.WithSystemShard(shards[why], base.ShardList), why))
 	}
 	if more := len(reasons) - maxReasons; more > 0 {
 		groups = append(groups, "the plan command lists "+count(more, "more reason"))
