@@ -251,7 +251,7 @@ var features = map[string][]string{
 	"node/fence":     nil,
 	"node/ids":       nil,
 	"node/limit":     {"bridge", "client/gcra", "client/ratelimit"},
-	"node/metrics":   {"upper/loops", "base", "bridge", "base/printable", "client/forward/hop", "cluster/fitness/work"},
+	"node/metrics":   {"upper/loops", "base", "bridge", "base/printable", "base/syncx", "client/forward/hop", "cluster/fitness/work"},
 	"node/nodetest":  {"storage/datadir", "env"}, // Package env has the tests' inspector.
 	"node/pool":      {"cluster/moves", "upper/roster", "upper/definitions", "base", "bridge", "client/call", "client/router", "cluster/assign", "cluster/fitness/work", "base/syncx"},
 	"node/sweep":     {"upper/loops", "upper/loops/looppb", "base", "bridge", "cluster/fitness/work", "base/syncx"},

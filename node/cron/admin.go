@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // Status describes a schedule. Times are in UTC.
@@ -69,17 +69,9 @@ func List(ctx context.Context, n *node.Node) ([]Status, error) {
 	if n == nil {
 		return nil, invalid("node", nil, "pass the result of node.Open")
 	}
-	shards := slices.Collect(n.Shards())
-	if len(shards) == 0 { // Reading shard 1 waits until the node has joined a cluster and knows its shards.
-		shards = append(shards, n.ShardAt(1))
-	}
-	found, errs := syncx.TryMap(shards, func(s *node.Shard) ([]Status, error) { return listShard(ctx, n, s) })
-	if len(slices.Collect(n.Shards())) > len(shards) {
-		return List(ctx, n)
-	}
-	all := slices.Concat(found...)
+	all, err := bridge.CollectShards(n, func(s *node.Shard) ([]Status, error) { return listShard(ctx, n, s) })
 	slices.SortFunc(all, func(a, b Status) int { return strings.Compare(a.Name, b.Name) })
-	if err := cmp.Or(errs...); err != nil {
+	if err != nil {
 		return all, fmt.Errorf("list schedules: %w", err)
 	}
 	return all, nil

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
@@ -51,13 +51,7 @@ func poolSource() *source {
 	}
 	read := func(ctx context.Context, n *node.Node) ([]prometheus.Metric, error) {
 		names, err := pool.Names(ctx, n)
-		samples := make([][]prometheus.Metric, len(names))
-		errs := make([]error, len(names))
-		var reading sync.WaitGroup
-		for i, name := range names {
-			reading.Go(func() { samples[i], errs[i] = readPool(ctx, n, name) }) // Stops with ctx.
-		}
-		reading.Wait()
+		samples, errs := syncx.TryMap(names, func(name string) ([]prometheus.Metric, error) { return readPool(ctx, n, name) })
 		return slices.Concat(samples...), errors.Join(append(errs, err)...)
 	}
 	return &source{name: "pools", families: []family{partitions, workers, load, imbalance}, read: read}

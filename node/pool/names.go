@@ -1,14 +1,13 @@
 package pool
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // Names returns the names of the cluster's pools, sorted. If some shards do not answer, it returns
@@ -17,19 +16,9 @@ func Names(ctx context.Context, n *node.Node) ([]string, error) {
 	if n == nil {
 		return nil, fmt.Errorf("list pools: %w: the node is nil", node.ErrInvalid)
 	}
-	shards := max(countShards(n), 1) // A call to the first shard waits until the node has a cluster.
-	names, errs := make([][]string, shards), make([]error, shards)
-	var reading sync.WaitGroup
-	for i := range shards {
-		reading.Go(func() { names[i], errs[i] = namesIn(ctx, n.ShardAt(i+1)) }) // Stops with the call.
-	}
-	reading.Wait()
-	if countShards(n) > shards {
-		return Names(ctx, n)
-	}
-	all := slices.Concat(names...)
+	all, err := bridge.CollectShards(n, func(s *node.Shard) ([]string, error) { return namesIn(ctx, s) })
 	slices.Sort(all)
-	if err := cmp.Or(errs...); err != nil {
+	if err != nil {
 		return all, fmt.Errorf("list pools: %w", err)
 	}
 	return all, nil
