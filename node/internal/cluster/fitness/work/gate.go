@@ -118,10 +118,11 @@ func (s *Set) holdsGate(ctx context.Context) bool {
 	if s.worked.Load() || s.excused.Load() {
 		return false
 	}
-	// This comes first, so that keys that arrive meanwhile are not missed. Only a node without keys has to plan.
-	expected := s.hasKeys() || s.unitsArriving()
+	arriving := sync.OnceValue(s.unitsArriving) // Each call may plan a whole pool.
+	// This comes first, so that keys that arrive meanwhile are not missed.
+	expected := s.hasKeys() || arriving()
 	// A loop's first unit may have finished its round, and must not vouch for the units that are still to come.
-	awaitsUnits := s.name.Kind == base.WorkLoop && s.unitsArriving() && !s.overdue()
+	awaitsUnits := s.name.Kind == base.WorkLoop && arriving() && !s.overdue()
 	local, j := s.keys(time.Now(), 0), s.judge.Load()
 	hadWork := j.phase != normal || slices.ContainsFunc(local, key.started)
 	if s.cleared(local) && !awaitsUnits {
