@@ -153,6 +153,7 @@ func (p *Pool) shardOf(index int) *node.Shard {
 //
 // A number that the pool has or had changes nothing, so Resize can be repeated after any error.
 // Any other number gives [ErrMismatch]. The other errors are those of node.Shard.Put.
+// If a restored backup has caught a doubling in progress, the workers complete that doubling.
 func (p *Pool) Resize(ctx context.Context, partitions int) error {
 	if partitions == 0 {
 		return fmt.Errorf("resize pool %q: %w: 0 partitions: give twice the current number", p.name, node.ErrInvalid)
