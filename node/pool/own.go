@@ -8,6 +8,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 )
 
 // Own makes this node a worker of the pool, and runs fn for every partition that the node holds,
@@ -71,6 +72,9 @@ func (p *Pool) Serve(ctx context.Context, fn func(context.Context, *Partition) e
 
 func (p *Pool) taskError(ctx context.Context, verb string, err error) error {
 	if cause := context.Cause(ctx); cause != nil && errors.Is(err, cause) {
+		if work.HasVerdicts(ctx) { // A loop reports its end under its own name.
+			return cause
+		}
 		return bridge.WorkEnded(ctx, p.n, fmt.Sprintf("the work of pool %q", p.name), cause)
 	}
 	bridge.AwaitStopDelay(ctx, p.n, err)

@@ -108,7 +108,7 @@ func (l Loop) run(ctx context.Context, n *node.Node, wallClock func() time.Time)
 			id := loops.ID{Loop: l.Name, Pool: l.Pool.Name(), Size: p.Of(), Index: p.Index()}
 			return newRun(w, Part{held: p, index: p.Index()}, id).run(ctx)
 		})
-		// Unlike that of Own, the warning of Serve does not name the loop.
+		// Unlike Own, Serve takes no name for its warning.
 		return bridge.WorkEnded(ctx, n, fmt.Sprintf("loop %q", l.Name), err)
 	}
 	return n.Own(ctx, &node.OwnOptions{Name: l.Name}, func(ctx context.Context, o node.Ownership) error {

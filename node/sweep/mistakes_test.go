@@ -47,8 +47,9 @@ func TestLoop_Run_Deadline(t *testing.T) {
 		err := l.Run(ctx, n)
 		harness.WantErr(t, "Run", err, errSlow)
 		harness.WantErr(t, "Run", err, context.DeadlineExceeded)
-		if got, want := harness.Warnings(t, n), `"billing" has stopped at the deadline`; !strings.Contains(got, want) {
-			t.Errorf("got the warnings %q, want %q", got, want)
+		got, want := harness.Warnings(t, n), `"billing" has stopped at the deadline`
+		if !strings.Contains(got, want) || strings.Count(got, "has stopped") != 1 {
+			t.Errorf("got the warnings %q, want only %q", got, want)
 		}
 	})
 }

@@ -92,10 +92,13 @@ func WithVerdicts(ctx context.Context) context.Context {
 	return context.WithValue(ctx, verdictsKey{}, true)
 }
 
+// HasVerdicts reports whether ctx comes from WithVerdicts.
+func HasVerdicts(ctx context.Context) bool { return ctx.Value(verdictsKey{}) != nil }
+
 // JoinCallbacks is Join for a call of Own or of a pool with the given context. It returns a nil set for the
 // library's own calls and after WithVerdicts, because such callbacks last whether or not the user's work succeeds.
 func (m *Monitor) JoinCallbacks(ctx context.Context, name Name, g Group) (_ *Set, leave func()) {
-	if base.IsBackground(ctx) || ctx.Value(verdictsKey{}) != nil {
+	if base.IsBackground(ctx) || HasVerdicts(ctx) {
 		return nil, func() {}
 	}
 	return m.Join(name, g, nil)
