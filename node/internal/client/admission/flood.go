@@ -79,7 +79,7 @@ type closure struct {
 }
 
 // refuses reports whether a newcomer's lane is closed to it. It needs no mutex.
-func (f *flood) refuses(d demand) bool {
+func (f *flood) refuses(d *demand) bool {
 	c := f.closureOf(d.Lane).Load()
 	closed := c != nil && c.lane == d.Lane && d.arrived.Before(c.until)
 	return closed && floodCovers(c.timeout, d.timeout) && !d.Continues && !c.keys.isBystander(d.KeyHash)

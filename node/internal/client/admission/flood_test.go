@@ -116,3 +116,27 @@ func TestWindow_BusyProcess(t *testing.T) {
 		})
 	}
 }
+
+// On busy processors, the window keeps the backlog too short to show an overload. Patient calls are still
+// refused before the first of them expires, and the line then shrinks to a small share of their timeout.
+func TestWindow_LongLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const each, timeout = 4 * time.Millisecond, 10 * time.Second
+		q := busyQueue(t)
+		s := &stream{call: Call{Cost: 2}, serve: serial(each, 0), count: 22_500, every: each / 3, timeout: timeout}
+		time.AfterFunc(timeout-time.Second, func() {
+			if s.refused.Load() == 0 {
+				t.Error("no call was refused before the first deadline")
+			}
+		})
+		time.AfterFunc(5*timeout/2, func() {
+			q.mu.Lock()
+			defer q.mu.Unlock()
+			if wait := time.Duration(q.waiting) * each; wait > timeout/4 {
+				t.Errorf("the line takes %v, want at most %v", wait, timeout/4)
+			}
+		})
+		offerTo(t, q, s)
+		s.wantSuccesses(t, s.count*3/10)
+	})
+}

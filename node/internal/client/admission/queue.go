@@ -41,18 +41,18 @@ func (q *Queue) Enter(ctx context.Context, c Call) (*Ticket, error) {
 	if callctx.IsBackground(ctx) {
 		return nil, nil
 	}
-	d := demandOf(ctx, c)
+	d := demandOf(ctx, &c)
 	if q.flood.refuses(d) {
 		return nil, q.Refuse(ctx)
 	}
-	t, turn := q.enqueue(&d)
+	t, turn := q.enqueue(d)
 	if t == nil {
 		return nil, q.Refuse(ctx)
 	}
 	if turn == nil {
 		return t, nil
 	}
-	switch cause := await(ctx, turn, &d); {
+	switch cause := await(ctx, turn, d); {
 	case cause == errUrgent:
 		t.Leave(false)
 		return nil, nil
@@ -78,7 +78,7 @@ func (q *Queue) CrowdedByFlood() bool { return q.flood.active.Load() && q.Crowde
 // instead, before it has spent anything on the call.
 func (q *Queue) Floods(ctx context.Context, c Call) bool {
 	// The first term spares a calm node the clock.
-	return q.flood.closureOf(c.Lane).Load() != nil && q.flood.refuses(demandOf(ctx, c)) && !callctx.IsBackground(ctx)
+	return q.flood.closureOf(c.Lane).Load() != nil && q.flood.refuses(demandOf(ctx, &c)) && !callctx.IsBackground(ctx)
 }
 
 // enqueue returns nil if the call is refused. If the call must wait, the channel is closed at its turn.
@@ -113,7 +113,7 @@ func (q *Queue) enqueue(d *demand) (*Ticket, <-chan struct{}) {
 // refusesLocked reports whether a newcomer that finds no room should not even wait.
 func (q *Queue) refusesLocked(l *lane, d *demand) bool {
 	q.flood.observe(d, q.waiting, q.scheduler.busy(d.arrived))
-	closed := q.flood.closeIfFull(l, q.policy.limit/len(q.lanes), d.arrived) && q.flood.refuses(*d)
+	closed := q.flood.closeIfFull(l, q.policy.limit/len(q.lanes), d.arrived) && q.flood.refuses(d)
 	full := q.policy.maxLane > 0 && l.cost()+d.Cost > q.policy.maxLane
 	return closed || full || l.refuses(d)
 }

@@ -37,8 +37,11 @@ func (q *Queue) Refuse(ctx context.Context) error {
 	q.pausing.Add(1)
 	defer q.pausing.Add(-1)
 	// The caller keeps half of its time for a fallback. The least pause of a millisecond keeps callers
-	// with almost no time from spinning.
-	syncx.Sleep(ctx, min(pause, max(demandOf(ctx, Call{}).timeout/2, time.Millisecond)))
+	// with almost no time from spinning. A demand would make this frame too large; see demandOf.
+	if deadline, ok := ctx.Deadline(); ok {
+		pause = min(pause, max(time.Until(deadline)/2, time.Millisecond))
+	}
+	syncx.Sleep(ctx, pause)
 	return q.errRefused
 }
 

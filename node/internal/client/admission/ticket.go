@@ -48,9 +48,7 @@ func (t *Ticket) leaveLocked(answered bool) {
 		}
 		q.window.observe(now, now.Sub(t.began), t.start.shared, q.policy.least(t.Cost))
 		l.answer(t, now)
-	case expired:
-		l.strained.record(now, t.timeout)
-	case !ran && l.cancellationsPersist(t, now):
+	case !ran && !expired && l.cancellationsPersist(t, now):
 		l.giveUp(now, t.age(now))
 	}
 	if ran && !answered {
@@ -106,14 +104,22 @@ type demand struct {
 	timeout time.Duration // total, but at most MaxWait until the call begins
 }
 
-func demandOf(ctx context.Context, c Call) demand {
-	d := demand{Call: c, arrived: time.Now(), total: syncx.Never}
+// demandOf is small enough to be inlined, so the demand stays in its caller's frame and is never copied.
+//
+// A refused call usually runs on a new goroutine. A few copies on its path make that goroutine's stack grow,
+// which costs more than the rest of the refusal. Twice the peak rate of empty calls then starves a process.
+func demandOf(ctx context.Context, c *Call) *demand { return arrive(ctx, &demand{Call: *c}) }
+
+// arrive sets the times of a new demand, and returns that demand.
+func arrive(ctx context.Context, d *demand) *demand {
+	d.arrived = time.Now()
+	d.total = syncx.Never
 	if deadline, ok := ctx.Deadline(); ok {
 		d.total = deadline.Sub(d.arrived)
 	}
 	d.timeout = d.total
-	if c.MaxWait > 0 {
-		d.timeout = min(d.total, c.MaxWait)
+	if d.MaxWait > 0 {
+		d.timeout = min(d.total, d.MaxWait)
 	}
 	return d
 }

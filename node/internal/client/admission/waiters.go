@@ -34,7 +34,7 @@ func NewWaiters(refusals *base.Refusals) Waiters {
 // Check returns ErrOverloaded if a call should not join the lock's queue. If wait is positive, it
 // limits the wait in addition to ctx.
 func (w Waiters) Check(ctx context.Context, lock LaneID, wait time.Duration) error {
-	if d := demandOf(ctx, Call{Lane: lock, MaxWait: wait}); d.timeout > 0 && w.sheds(&d) && !callctx.IsBackground(ctx) {
+	if d := demandOf(ctx, &Call{Lane: lock, MaxWait: wait}); d.timeout > 0 && w.sheds(d) && !callctx.IsBackground(ctx) {
 		return w.queue.Refuse(ctx)
 	}
 	return nil
@@ -50,7 +50,7 @@ func (w Waiters) sheds(d *demand) bool {
 // Join records a waiter until leave is called. The returned context ends with ErrOverloaded as its
 // cause if the waiter should withdraw. holder is the token of a current holder, or zero if none is known.
 func (w Waiters) Join(ctx context.Context, lock LaneID, holder uint64) (_ context.Context, leave func(granted bool)) {
-	q, d := w.queue, demandOf(ctx, Call{Cost: 1})
+	q, d := w.queue, demandOf(ctx, &Call{Cost: 1})
 	if callctx.IsBackground(ctx) {
 		d.timeout = syncx.Never
 	}
@@ -62,7 +62,7 @@ func (w Waiters) Join(ctx context.Context, lock LaneID, holder uint64) (_ contex
 		l.holder = holder
 		l.move(time.Now())
 	}
-	t := q.newTicket(l, &d)
+	t := q.newTicket(l, d)
 	t.wake = func() { cancel(q.errRefused) }
 	t.moveTo(&l.running)
 	return ctx, func(granted bool) {
