@@ -180,7 +180,7 @@ newest-quick:
 # The quick tests in the shell that ran the README's example, with a space in TMPDIR, and without cgo or root.
 # In a user namespace, root loses its privileges and keeps Go's caches.
 stranger:
-	settings=$$(grep -m 1 '^export OARLOCK_JOIN=' README.md); eval "$$settings"; \
+	settings=$$(grep -m 1 '^export OARLOCK_' README.md); eval "$$settings"; \
 	temp=$$(mktemp -d -t 'with space.XXXXXX'); trap 'rm -rf "$$temp"' EXIT; \
 	user=; [ "$$(id -u)" != 0 ] || user='unshare --map-user=1000 --map-group=1000'; \
 	TMPDIR=$$temp CGO_ENABLED=0 $$user .ci/gotest . -tags= ./...
