@@ -106,6 +106,8 @@ func TestWaiters_OverloadLastsWithWaiters(t *testing.T) {
 		}
 		leave(false)
 		time.Sleep(time.Second)
+		w.queue.mu.Lock()
+		defer w.queue.mu.Unlock()
 		if got := len(w.queue.lanes); got != 0 {
 			t.Errorf("got %d lanes after a calm second, want none", got)
 		}
