@@ -23,7 +23,7 @@ func TestSurface(t *testing.T) {
 		module + "/node/metrics": "github.com/prometheus/client_golang/prometheus",
 		module + "/node/cli":     "github.com/spf13/cobra",
 	}
-	for _, pkg := range publicPackages(t, "node") {
+	for _, pkg := range publicPackages(t) {
 		for _, leak := range leaks(pkg) {
 			if !strings.Contains(leak, " mentions "+plugsInto[pkg.Path()]+".") {
 				t.Error(leak)
@@ -32,14 +32,10 @@ func TestSurface(t *testing.T) {
 	}
 }
 
-// publicPackages returns the packages in the top-level folders that other modules may import.
-func publicPackages(t *testing.T, folders ...string) (public []*types.Package) {
+// publicPackages returns node and the packages below it that other modules may import.
+func publicPackages(t *testing.T) (public []*types.Package) {
 	t.Helper()
-	args := []string{"-export", "-json=ImportPath,Export"}
-	for _, folder := range folders {
-		args = append(args, "./"+folder+"/...")
-	}
-	for _, p := range goList(t, args...) {
+	for _, p := range goList(t, "-export", "-json=ImportPath,Export", "./node/...") {
 		if strings.Contains(p.ImportPath+"/", "/internal/") {
 			continue
 		}

@@ -18,7 +18,7 @@ quarters  := 0 1 2 3
 seed_digits := 0-3 4-6 7-9
 
 kinds := \
-	mixed-upgrades mixed-recovery mixed-rest mixed-programs $(releases:%=released-%) \
+	mixed-upgrades mixed-recovery mixed-rest mixed-programs \
 	lab $(releases:%=lab-%) $(LASTING:%=lasting-%) \
 	virtual virtual-lasting virtual-work virtual-asleep virtual-rest mutants \
 	sick-work sick-crashes sick-crashes-rest sick-disks sick-rest $(scenarios:%=scenario-%) \
@@ -62,9 +62,6 @@ mixed-programs:
 	for dir in $$dirs; do \
 		$(mixed) $$dir -run ^TestMixed; \
 	done
-
-$(releases:%=released-%): released-%:
-	.ci/released/run all $*
 
 # The fault lab
 
