@@ -82,6 +82,8 @@ func badConfigs() []badConfig {
 		{"Tags", func(c *Config) {
 			c.Tags = map[string]string{"k": strings.Repeat("v", 250), "l": strings.Repeat("v", 250)}
 		}, "bytes", "at most 400"},
+		{"Tags", func(c *Config) { c.Tags = map[string]string{"http": ":8080"} }, `"http"`, "ConfigureServer"},
+		{"MaxFormat", func(c *Config) { c.MaxFormat = 5 }, "5", "at least 6"},
 		{"Tags", func(c *Config) { c.Tags = manyTags(65) }, "65", "at most 64"},
 		{"Secret", func(c *Config) { c.Secret = []byte("0123456789abcdef") }, "(set)", "at least 32"},
 		{"OldSecrets", func(c *Config) { c.OldSecrets = [][]byte{nil} }, "(set)", "give a Secret"},
@@ -193,7 +195,7 @@ func TestConfig_ValidateAll(t *testing.T) {
 
 // Every field of Config is tried with a wrong value, or cannot have one.
 func TestConfig_ValidateEveryField(t *testing.T) {
-	tried := map[string]bool{"Insecure": true, "Ephemeral": true, "TokensFromClock": true, "IgnoreFailingWork": true, "NoDailyVerify": true, "MaxFormat": true, "Logger": true, "Discover": true}
+	tried := map[string]bool{"Insecure": true, "Ephemeral": true, "TokensFromClock": true, "IgnoreFailingWork": true, "NoDailyVerify": true, "Logger": true, "Discover": true}
 	for _, b := range badConfigs() {
 		name, _, _ := strings.Cut(b.field, "[")
 		tried[name] = true
@@ -255,10 +257,10 @@ func listenMem(t *testing.T, addr string) transport.Transport {
 // Changes to the caller's slices and maps after Open do not affect the node.
 func TestConfig_WithDefaults_KeepsNothingOfTheCallers(t *testing.T) {
 	c := validConfig()
-	c.Join, c.Tags = []string{"127.0.0.1:7401"}, map[string]string{"http": ":80"}
+	c.Join, c.Tags = []string{"127.0.0.1:7401"}, map[string]string{"web": ":80"}
 	kept := c.withDefaults()
-	c.Join[0], c.Tags["http"] = "", ""
-	if kept.Join[0] != "127.0.0.1:7401" || kept.Tags["http"] != ":80" {
+	c.Join[0], c.Tags["web"] = "", ""
+	if kept.Join[0] != "127.0.0.1:7401" || kept.Tags["web"] != ":80" {
 		t.Errorf("got Join %q and Tags %q, want them as they were", kept.Join, kept.Tags)
 	}
 }

@@ -46,7 +46,7 @@ func (n *Node) ForwardTo(router Router, key func(*http.Request) string, opts *Fo
 	if router == nil || key == nil || h == nil {
 		panic("node: ForwardTo needs a router, a key and a handler")
 	}
-	c := n.forwardConfig(key, opts, h)
+	c := n.forwardConfig(key, h)
 	c.Route, c.AnyNode = customRoute{router}, true
 	if tasks, ok := router.(interface{ Await(context.Context) bool }); ok {
 		c.Await = tasks.Await

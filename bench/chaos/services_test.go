@@ -72,19 +72,16 @@ func TestServices_RollingRestart(t *testing.T) {
 	var events history.Log
 	var began, ended time.Duration
 	busy := func(c *workload.Client) { c.Load = 5 }
-	tagged := func(c *workload.Client) { // A closed node reaches only tagged nodes.
-		if err := c.N.SetTags(c.Web.Tags()); err != nil {
-			t.Error(err)
-		}
-	}
 	synctest.Test(t, func(t *testing.T) {
-		v := newVirtualCluster(t, 3, nodetest.Options{Shards: 2}, &events, busy, tagged, workload.Forwarding, workload.Discovery, workload.Cursors)
+		v := newVirtualCluster(t, 3, nodetest.Options{Shards: 2}, &events, busy, workload.Forwarding, workload.Discovery, workload.Cursors)
 		v.c.AwaitSettled()
 		began = v.now()
 		for i := range 3 {
+			if err := v.c.Node(i).HandOver(t.Context()); err != nil {
+				t.Errorf("hand over node %d: %v", i, err)
+			}
+			time.Sleep(time.Second) // The process serves until its clients have noticed.
 			v.Shutdown(i)
-			<-v.c.Node(i).Done()
-			time.Sleep(time.Second) // The server outlives its node, until clients have noticed.
 			if err := v.Start(i); err != nil {
 				t.Fatal(err)
 			}

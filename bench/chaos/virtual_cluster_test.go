@@ -53,9 +53,6 @@ func newVirtualCluster(t *testing.T, nodes int, o nodetest.Options, log *history
 		}
 		addr := fmt.Sprintf("node-%d:%d", i, 8000+v.processes)
 		v.members[i].web = &workload.Web{Listener: v.web.Listen(addr), Dial: v.web.DialContext}
-		if i%2 == 1 { // The other nodes get their forwarded requests over shared connections.
-			c.Tags = v.members[i].web.Tags()
-		}
 		if configure != nil {
 			configure(i, c)
 		}

@@ -55,6 +55,5 @@
 //
 // The holder of a forwarded request sees the relay's traceparent in place of the client's. If
 // otelhttp treats a request as coming from a public endpoint, it starts a new trace on the holder
-// too, with a link to the relay's span. With the "http" tag or without ConfigureServer, only your
-// middleware reads that header on the holder, so give the middleware a propagator.
+// too, with a link to the relay's span.
 package oteltrace

@@ -30,9 +30,7 @@ type fleet struct {
 func withFleet(t *testing.T, replicas, clients int, f func(*testing.T, *fleet)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := nodetest.New(t, replicas+clients, &nodetest.Options{Shards: 2, NoReplicas: clients, Config: func(i int, c *node.Config) {
-			c.Tags = map[string]string{"http": webAddr(i)}
-		}})
+		c := nodetest.New(t, replicas+clients, &nodetest.Options{Shards: 2, NoReplicas: clients})
 		c.AwaitReady()
 		f(t, &fleet{Cluster: c, t: t, running: map[*Partition]int{}})
 	})

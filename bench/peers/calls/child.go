@@ -27,14 +27,12 @@ type command struct {
 type settings struct {
 	Index int
 	Dir   string
-	Addrs addresses
+	Addr  string
 	Join  []string
 }
 
-type addresses struct{ Node, HTTPS string }
-
 type report struct {
-	Addrs addresses
+	Addr  string
 	Dials int64             // from the caller to this process, so far
 	Owned map[int]time.Time // when this process first owned each shard since its last report
 	Tally tally             // after Stop
@@ -43,7 +41,7 @@ type report struct {
 // A child is one process of the cluster.
 type child struct {
 	node    *node.Node
-	addrs   addresses
+	addr    string
 	tls     *tls.Config
 	forward http.Handler
 	dials   atomic.Int64
@@ -70,7 +68,7 @@ func (c *child) obey(ctx context.Context, q command) (r report, err error) {
 	switch {
 	case q.Open != nil:
 		err = c.open(ctx, *q.Open)
-		r.Addrs = c.addrs
+		r.Addr = c.addr
 	case q.AwaitReady:
 		ctx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
@@ -93,13 +91,9 @@ func (c *child) open(ctx context.Context, s settings) (err error) {
 	if err != nil {
 		return err
 	}
-	web, err := tls.Listen("tcp", s.Addrs.HTTPS, c.tls)
-	if err != nil {
-		return err
-	}
 	config := node.Config{
-		Name: nameOf(s.Index), Dir: s.Dir, Bind: s.Addrs.Node, Join: s.Join, NoReplicas: s.Index == caller,
-		TLS: &node.TLSConfig{Server: c.tls, Client: c.tls}, Tags: map[string]string{"http": "https://" + web.Addr().String()},
+		Name: nameOf(s.Index), Dir: s.Dir, Bind: s.Addr, Join: s.Join, NoReplicas: s.Index == caller,
+		TLS: &node.TLSConfig{Server: c.tls, Client: c.tls},
 	}
 	if !config.NoReplicas {
 		config.Bootstrap, config.Shards = servers, shards
@@ -108,28 +102,29 @@ func (c *child) open(ctx context.Context, s settings) (err error) {
 	if err != nil {
 		return err
 	}
-	c.addrs = addresses{c.node.Addr(), web.Addr().String()}
-	transport := &http.Transport{TLSClientConfig: c.tls, ExpectContinueTimeout: time.Minute, MaxIdleConnsPerHost: 256}
+	c.addr = c.node.Addr()
 	key := func(r *http.Request) string { return r.URL.Path[1:] }
-	c.forward = c.node.Forward(key, &node.ForwardOptions{Transport: transport}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	c.forward = c.node.Forward(key, nil, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body) // The caller checks the reply.
 		_, _ = w.Write(body)
 	}))
 	if config.NoReplicas {
-		return web.Close()
+		return nil
 	}
-	return c.serve(ctx, web)
+	return c.serve(ctx)
 }
 
 // serve echoes requests over all three protocols. The caller notices if a server fails.
-func (c *child) serve(ctx context.Context, web net.Listener) error {
+func (c *child) serve(ctx context.Context) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
 	}
-	go func() { _ = http.Serve(web, c.forward) }()        // Stops with the process.
-	go func() { _ = newGRPCServer(c.tls).Serve(l) }()     // Stops with the process.
-	go func() { _ = c.node.Own(ctx, nil, c.noteOwned) }() // Stops with the node.
+	web := &http.Server{Handler: c.forward}
+	c.node.ConfigureServer(web)
+	go func() { _ = web.Serve(c.node.ForwardListener()) }() // Stops with the process.
+	go func() { _ = newGRPCServer(c.tls).Serve(l) }()       // Stops with the process.
+	go func() { _ = c.node.Own(ctx, nil, c.noteOwned) }()   // Stops with the node.
 	_, err = method("echo").Handle(c.node, func(_ context.Context, _ string, body []byte) ([]byte, error) { return body, nil })
 	if err != nil {
 		return err

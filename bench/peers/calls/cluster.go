@@ -22,14 +22,14 @@ func nameOf(i int) string { return fmt.Sprintf("process-%d.test", i) }
 type cluster struct {
 	proc.Fleet[command, report]
 	dir   string
-	addrs [servers + 1]addresses
+	addrs [servers + 1]string
 }
 
 func newCluster() (c *cluster, err error) {
 	const anyPort = "127.0.0.1:0"
 	c = &cluster{}
 	for i := range c.addrs {
-		c.addrs[i] = addresses{anyPort, anyPort}
+		c.addrs[i] = anyPort
 	}
 	c.dir, err = os.MkdirTemp("", "oarlock-calls-")
 	return c, err
@@ -38,9 +38,9 @@ func newCluster() (c *cluster, err error) {
 // start starts processes at their previous addresses, and waits until they are ready.
 func (c *cluster) start(ctx context.Context, indexes ...int) error {
 	for _, i := range indexes {
-		s := settings{Index: i, Dir: filepath.Join(c.dir, nameOf(i)), Addrs: c.addrs[i]}
+		s := settings{Index: i, Dir: filepath.Join(c.dir, nameOf(i)), Addr: c.addrs[i]}
 		if i > 0 {
-			s.Join = []string{c.addrs[0].Node}
+			s.Join = []string{c.addrs[0]}
 		}
 		if err := c.Start(i, proc.Self(ctx, "-child"), proc.Options{Log: s.Dir + ".log"}); err != nil {
 			return err
@@ -49,7 +49,7 @@ func (c *cluster) start(ctx context.Context, indexes ...int) error {
 		if err != nil {
 			return err
 		}
-		c.addrs[i] = r.Addrs
+		c.addrs[i] = r.Addr
 	}
 	_, err := c.AskEach(indexes, func(int) command { return command{AwaitReady: true} })
 	return err

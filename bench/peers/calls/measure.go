@@ -79,14 +79,12 @@ func (c *cluster) loseQuorum(ctx context.Context, d time.Duration, dials *[serve
 	defer wg.Wait()
 	for i := 1; i < servers; i++ {
 		c.Kill(i)
-		for _, addr := range []string{c.addrs[i].Node, c.addrs[i].HTTPS} {
-			l, err := net.Listen("tcp", addr)
-			if err != nil {
-				return err
-			}
-			defer l.Close()
-			wg.Go(func() { refuse(l, &dials[i]) }) // Stops when l is closed.
+		l, err := net.Listen("tcp", c.addrs[i])
+		if err != nil {
+			return err
 		}
+		defer l.Close()
+		wg.Go(func() { refuse(l, &dials[i]) }) // Stops when l is closed.
 	}
 	if err := harness.Sleep(ctx, d); err != nil {
 		return err

@@ -107,7 +107,7 @@ func run() error {
 		return err
 	}
 	r := recorder(spec)
-	config.Logger, config.Tags = logger(r), web.Tags()
+	config.Logger = logger(r)
 	n, err := probe.Open(context.Background(), config, spec.SnapshotEntries)
 	if err != nil {
 		return err

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/oarlock/oarlock/bench/chaos/internal/history"
 )
@@ -26,17 +25,7 @@ type Web struct {
 	transport *http.Transport
 }
 
-// Tags returns the Config.Tags that the process's node needs.
-func (w *Web) Tags() map[string]string { return map[string]string{"http": w.addr()} }
-
 func (w *Web) addr() string { return w.Listener.Addr().String() }
-
-// A portServer is a node that serves shared connections. The workloads are also built against releases
-// that lack these methods.
-type portServer interface {
-	ConfigureServer(*http.Server)
-	ForwardListener() net.Listener
-}
 
 // serve declares the process's HTTP server, unless another workload has done so.
 func (c *Client) serve() {
@@ -44,13 +33,12 @@ func (c *Client) serve() {
 	if w.mux != nil {
 		return
 	}
-	w.mux, w.transport = http.NewServeMux(), &http.Transport{DialContext: w.Dial, ExpectContinueTimeout: time.Minute}
+	w.mux = http.NewServeMux()
+	w.transport = &http.Transport{DialContext: w.Dial}
 	c.Go(func(ctx context.Context) {
 		server := &http.Server{Handler: w.mux}
-		if n, ok := any(c.N).(portServer); ok {
-			n.ConfigureServer(server)
-			go func() { _ = server.Serve(n.ForwardListener()) }() // Stops when the server is closed.
-		}
+		c.N.ConfigureServer(server)
+		go func() { _ = server.Serve(c.N.ForwardListener()) }() // Stops when the server is closed.
 		context.AfterFunc(ctx, func() { server.Close() })
 		_ = server.Serve(w.Listener) // If the server fails, so does the recovery check.
 		w.transport.CloseIdleConnections()

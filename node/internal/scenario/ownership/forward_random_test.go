@@ -139,7 +139,7 @@ func TestNode_Forward_RandomExchanges(t *testing.T) {
 	if os.Getenv("OARLOCK_NIGHTLY") != "" {
 		count = 3000
 	}
-	harness.Run(t, 2, siteOptions(viaShared), func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 2, siteOptions(), func(t *testing.T, c *nodetest.Cluster) {
 		var exchanges sync.Map
 		find := func(r *http.Request) *exchange {
 			x, _ := exchanges.Load(r.URL.Path)

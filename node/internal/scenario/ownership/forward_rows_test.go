@@ -149,7 +149,7 @@ func contextBehaviours() map[string]behaviour {
 		respond(201, fmt.Sprint(r.Context().Err()))(w, r)
 	}
 	spoil := func(f func(net.Conn) error) behaviour {
-		return behaviour{want: "200 <nil>", onlyHTTP1: true, notViaTag: true, serve: func(w http.ResponseWriter, r *http.Request) {
+		return behaviour{want: "200 <nil>", onlyHTTP1: true, serve: func(w http.ResponseWriter, r *http.Request) {
 			if r.Method == http.MethodDelete {
 				_ = f(r.Context().Value(connKey{}).(net.Conn))
 			}
@@ -162,13 +162,13 @@ func contextBehaviours() map[string]behaviour {
 		}}
 	}
 	return map[string]behaviour{
-		"contextDeadline": {around: timeout, ask: j.get, want: "context deadline exceeded: 504", notViaTag: true, serve: func(_ http.ResponseWriter, r *http.Request) {
+		"contextDeadline": {around: timeout, ask: j.get, want: "context deadline exceeded: 504", serve: func(_ http.ResponseWriter, r *http.Request) {
 			<-r.Context().Done()
 			j.notef("%v", r.Context().Err())
 		}},
-		"afterDeadline": {around: timeout, serve: late, want: "201 context deadline exceeded", notViaTag: true},
-		"afterCancel":   {around: cancelSoon, serve: late, want: "201 context canceled", notViaTag: true},
-		"downloadAfterCancel": {around: cancelSoon, want: "200 ab", notViaTag: true, serve: func(w http.ResponseWriter, _ *http.Request) {
+		"afterDeadline": {around: timeout, serve: late, want: "201 context deadline exceeded"},
+		"afterCancel":   {around: cancelSoon, serve: late, want: "201 context canceled"},
+		"downloadAfterCancel": {around: cancelSoon, want: "200 ab", serve: func(w http.ResponseWriter, _ *http.Request) {
 			sendNow(w, "a")
 			time.Sleep(2 * time.Second)
 			sendNow(w, "b")
@@ -200,7 +200,7 @@ func closingBehaviours() map[string]behaviour {
 		}}
 	}
 	post := func(size int) behaviour {
-		return behaviour{want: fmt.Sprint("<nil> ", size, " context canceled"), onlyHTTP1: true, notViaTag: true, serve: func(_ http.ResponseWriter, r *http.Request) {
+		return behaviour{want: fmt.Sprint("<nil> ", size, " context canceled"), onlyHTTP1: true, serve: func(_ http.ResponseWriter, r *http.Request) {
 			time.Sleep(50 * time.Millisecond)
 			before := r.Context().Err()
 			n, _ := io.Copy(io.Discard, r.Body)
@@ -213,7 +213,6 @@ func closingBehaviours() map[string]behaviour {
 		}}
 	}
 	sendAndClose := messages(rawConn.Close)
-	sendAndClose.notViaTag = true
 	return map[string]behaviour{
 		"sendAndClose":     sendAndClose,
 		"sendAndHalfClose": messages(rawConn.CloseWrite),
@@ -281,8 +280,8 @@ func stallBehaviours() map[string]behaviour {
 	}
 	return map[string]behaviour{
 		"closeWhilePaused":  {serve: writeAndClose, ask: readAfter(3 * time.Second), want: "complete: true", onlyHTTP1: true},
-		"closeWhileStalled": {serve: writeAndClose, ask: readAfter(11 * time.Second), want: "complete: false", onlyHTTP1: true, notViaTag: true},
-		"slowClient": {want: "<nil>", onlyHTTP1: true, notViaTag: true, serve: func(w http.ResponseWriter, _ *http.Request) {
+		"closeWhileStalled": {serve: writeAndClose, ask: readAfter(11 * time.Second), want: "complete: false", onlyHTTP1: true},
+		"slowClient": {want: "<nil>", onlyHTTP1: true, serve: func(w http.ResponseWriter, _ *http.Request) {
 			part := make([]byte, 8000)
 			for range 800 {
 				_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(2 * time.Second))

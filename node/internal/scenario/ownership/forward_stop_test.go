@@ -133,7 +133,7 @@ func TestNode_Forward_LossEndsConnections(t *testing.T) {
 // Streams outlast a pause of the link to their holder. They end within 3 s once the key has left a lost
 // machine, also on a relay without a replica.
 func TestNode_Forward_HolderIsLost(t *testing.T) {
-	inEachProtocol(t, 4, func(t *testing.T, c *nodetest.Cluster, way string) {
+	harness.Run(t, 4, siteOptions(), func(t *testing.T, c *nodetest.Cluster) {
 		s := newSite(t)
 		s.forward(c, serveStreams)
 		holder := c.AwaitOwner(1)
@@ -153,15 +153,14 @@ func TestNode_Forward_HolderIsLost(t *testing.T) {
 		c.Heal()
 		time.Sleep(3 * time.Second)
 		if got := ended.Load(); got != 0 {
-			t.Errorf("%s: %d streams ended while the key stayed, want none", way, got)
+			t.Errorf("%d streams ended while the key stayed, want none", got)
 		}
 		c.Pause(holder)
-		s.network.Hold(siteHost(holder) + ":80")
 		c.Await("another owner", func() bool { return slices.Contains(harness.Others(c, holder), c.Owner(1)) })
 		moved := time.Now()
 		wg.Wait()
 		if took := time.Since(moved); took > 3*time.Second {
-			t.Errorf("%s: the streams ended %v after the move, want 3s at most", way, took)
+			t.Errorf("the streams ended %v after the move, want 3s at most", took)
 		}
 		c.Resume(holder)
 	})

@@ -32,14 +32,10 @@ const plain = 9
 
 // A behaviour is something that net/http does.
 type behaviour struct {
-	serve http.HandlerFunc
-	ask   func(visitor) string // nil for a GET
-	want  string               // how the plain server's result begins
-	// wantViaTag is how the result begins if it differs with a connection for each request.
-	wantViaTag string
-	onlyHTTP1  bool
-	// notViaTag marks what a connection for each request cannot do; see Node.ConfigureServer.
-	notViaTag bool
+	serve     http.HandlerFunc
+	ask       func(visitor) string // nil for a GET
+	want      string               // how the plain server's result begins
+	onlyHTTP1 bool
 	// around, if set, is middleware around the handler of each server.
 	around func(w http.ResponseWriter, r *http.Request, next http.Handler)
 }
@@ -73,9 +69,6 @@ func TestNode_Forward_BehavesLikeNetHTTP(t *testing.T) {
 		}))))
 		s.forward(c, handler, around, noteConnection)
 		for name, b := range table {
-			if b.notViaTag && strings.HasSuffix(t.Name(), viaTag) {
-				continue
-			}
 			if b.ask == nil {
 				b.ask = func(v visitor) string { return v.get() }
 			}
@@ -86,9 +79,7 @@ func TestNode_Forward_BehavesLikeNetHTTP(t *testing.T) {
 				path, what := "/"+name+"/a%2Fb?q=%31+2", name+" with "+protocol
 				want, got := b.ask(s.visitor(plain, protocol, path)), b.ask(s.visitor(front, protocol, path))
 				wantPrefix(t, what+" on a plain server", want, b.want)
-				if b.wantViaTag != "" && strings.HasSuffix(t.Name(), viaTag) {
-					wantPrefix(t, what, got, b.wantViaTag)
-				} else if got != want {
+				if got != want {
 					t.Errorf("%s:\n got %s\nwant %s", what, got, want)
 				}
 			}
@@ -132,9 +123,9 @@ func responseBehaviours() map[string]behaviour {
 		"notFound":    {serve: http.NotFound, want: "404"},
 		"long":        {serve: respond(200, strings.Repeat("0123456", 100_000)), want: "200 700000 bytes"},
 		"tooShort":    {serve: respond(200, "abc", "Content-Length", "5"), want: "200 aborted"},
-		"trailer":     {serve: respond(200, "abc", "Trailer", "late"), want: "200 abc", wantViaTag: "200 abc"},
+		"trailer":     {serve: respond(200, "abc", "Trailer", "late"), want: "200 abc"},
 		"head":        {serve: respond(200, "abc"), ask: func(v visitor) string { return v.describe(v.request("HEAD", nil)) }, want: "200 ;"},
-		"panic":       {serve: func(http.ResponseWriter, *http.Request) { panic("test") }, want: "no response", wantViaTag: "502"},
+		"panic":       {serve: func(http.ResponseWriter, *http.Request) { panic("test") }, want: "no response"},
 		"abort": {want: "200 aborted", serve: func(w http.ResponseWriter, _ *http.Request) {
 			sendNow(w, "part")
 			time.Sleep(time.Millisecond)
@@ -195,7 +186,7 @@ func requestBehaviours() map[string]behaviour {
 		"longBody":  {serve: echo, ask: post(700_000), want: "200 700000 <nil>"},
 		"unread":    {serve: respond(401, "no"), ask: post(30_000), want: "401 no"},
 		"continue":  {serve: echo, ask: withInterim("Expect", "100-continue"), want: "100[] 200 20000"},
-		"declined":  {serve: respond(401, "no"), ask: withInterim("Expect", "100-continue"), want: "401 no", wantViaTag: "100[] 401 no"},
+		"declined":  {serve: respond(401, "no"), ask: withInterim("Expect", "100-continue"), want: "401 no"},
 		"middleware": {want: "200 " + clientHost, serve: func(w http.ResponseWriter, r *http.Request) {
 			fmt.Fprint(w, r.Context().Value(connectionKey{}))
 		}},

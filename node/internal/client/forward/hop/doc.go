@@ -1,3 +1,3 @@
-// Package hop has what both protocols of forwarding share: an Attempt and its Result, the description
+// Package hop has what a search and package shared both need: an Attempt and its Result, the description
 // of the client's connection, and the responses of the forwarding node.
 package hop

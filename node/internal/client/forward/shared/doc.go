@@ -1,5 +1,5 @@
 // Package shared forwards HTTP requests over one connection to each peer's cluster port. Each request
-// is a stream of package mux. The port's own security protects it, so nothing is signed.
+// is a stream of package mux. The port's own security protects it.
 //
 // On the forwarding node, the Client keeps the connections, and a relay serves one attempt. A request
 // goes only to a peer that was heard a moment ago, and is repeated only if the peer refuses it. A small
