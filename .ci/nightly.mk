@@ -10,7 +10,7 @@ SHELL       := bash
 KILLS ?= 50
 SOAK  ?= 13m
 
-releases  := $(shell cut -d ' ' -f 1 .ci/releases)
+previous  := $(shell tail -n 1 .ci/releases | cut -d ' ' -f 1)
 scenarios := cluster locks ownership placement process records recovery
 quarters  := 0 1 2 3
 
@@ -18,8 +18,8 @@ quarters  := 0 1 2 3
 seed_digits := 0-3 4-6 7-9
 
 kinds := \
-	mixed-upgrades mixed-recovery mixed-rest mixed-programs \
-	lab $(releases:%=lab-%) $(LASTING:%=lasting-%) \
+	mixed mixed-programs \
+	lab lab-mixed $(LASTING:%=lasting-%) \
 	virtual virtual-lasting virtual-work virtual-asleep virtual-rest mutants \
 	sick-work sick-crashes sick-crashes-rest sick-disks sick-rest $(scenarios:%=scenario-%) \
 	$(seed_digits:%=scenario-moves-%) scenario-own-0 scenario-own-1 \
@@ -43,19 +43,10 @@ seeds = OARLOCK_SEEDS=$(SEED)-$$(($(SEED) + $(1) - 1))
 # Without micromamba, Kubernetes and etcd must be on the PATH.
 conda = if bin=$$(.ci/conda kubernetes); then PATH=$$bin:$$PATH; fi;
 
-# Every release
+# The previous release
 
-upgrade_tests  := ^TestMixed_(UpgradeAndRollback|Packages)
-recovery_tests := ^TestMixed_Recover
-
-mixed-upgrades:
-	$(mixed) node/internal/compat -parallel 4 -run '$(upgrade_tests)'
-
-mixed-recovery:
-	$(mixed) node/internal/compat -parallel 4 -run '$(recovery_tests)'
-
-mixed-rest:
-	$(mixed) node/internal/compat -parallel 4 -skip '$(upgrade_tests)|$(recovery_tests)'
+mixed:
+	$(mixed) node/internal/compat -parallel 4
 
 mixed-programs:
 	dirs=$$(git grep -l '^func TestMixed' -- '*_test.go' | xargs dirname | sort -u | grep -vx node/internal/compat); \
@@ -71,8 +62,8 @@ lab:
 	$(lab) -seed $$(($(SEED) + 2))
 	$(lab) -seed $$(($(SEED) + 3))
 
-$(releases:%=lab-%): lab-%:
-	$(lab) -seed $(SEED) -release $*
+lab-mixed:
+	$(lab) -seed $(SEED) -release $(previous)
 
 $(LASTING:%=lasting-%): lasting-%:
 	$(MAKE) chaos-lasting-$*

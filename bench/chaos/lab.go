@@ -42,8 +42,7 @@ func runLab(ctx context.Context, o options, stdout io.Writer) (status int, err e
 	}
 	if o.release != "" {
 		out.Printf("Building release %s.", o.release)
-		config.ReleaseFormat = releases()[o.release].format
-		config.FailingWorkStays = releases()[o.release].failingWorkStays
+		config.ReleaseFormat = releaseFormats()[o.release]
 		config.Release, err = buildRelease(ctx, o.release, work)
 		if err != nil {
 			return exitBroken, fmt.Errorf("build release %s: %w", o.release, err)

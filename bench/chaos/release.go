@@ -19,26 +19,8 @@ import "github.com/oarlock/oarlock/bench/chaos/internal/worker"
 func main() { worker.Main() }
 `
 
-// A release is a version that the lab can mix in.
-type release struct {
-	format           uint32 // the newest cluster format that it supports
-	failingWorkStays bool   // failing work does not move to another node
-	tags             string // the build tags that exclude the workloads whose API it lacks
-}
-
-func releases() map[string]release {
-	return map[string]release{
-		"0.1.0": {1, true, "released,before0.6.0,before0.5.0,before0.4.0,before0.3.0,before0.2.0"},
-		"0.2.0": {2, true, "released,before0.6.0,before0.5.0,before0.4.0,before0.3.0"},
-		"0.3.0": {3, true, "released,before0.6.0,before0.5.0,before0.4.0"},
-		"0.4.0": {4, true, "released,before0.6.0,before0.5.0"},
-		"0.5.0": {5, true, "released,before0.6.0"},
-		"0.6.0": {6, true, "released"},
-		"0.7.0": {6, false, "released"},
-		"0.8.0": {6, false, "released"},
-		"0.9.0": {6, false, "released"},
-	}
-}
+// releaseFormats returns the newest cluster format of each release that the lab can mix in.
+func releaseFormats() map[string]uint32 { return map[string]uint32{"0.10.0": 6} }
 
 // buildRelease builds this tree's worker against a release and returns the binary's path, which is
 // in dir. An overlay adds the worker's packages to the release's source.
@@ -58,7 +40,7 @@ func buildRelease(ctx context.Context, version, dir string) (string, error) {
 		"bench/chaos/internal/history", "bench/chaos/internal/workload", "bench/chaos/internal/worker",
 		"bench/internal/aging", "bench/internal/strain", "node/nodetest/probe",
 	} {
-		hidden, _ := os.ReadDir(filepath.Join(release, pkg)) // an old release has no such package
+		hidden, _ := os.ReadDir(filepath.Join(release, pkg)) // The release may lack the package.
 		for _, f := range hidden {
 			replace[filepath.Join(release, pkg, f.Name())] = ""
 		}
@@ -80,8 +62,7 @@ func buildRelease(ctx context.Context, version, dir string) (string, error) {
 			return "", err
 		}
 	}
-	tags := releases()[version].tags
-	_, err = output(ctx, release, "go", "build", "-buildvcs=false", "-ldflags=-w", "-tags="+tags, "-overlay", overlayFile, "-o", binary, "./"+mainPackage)
+	_, err = output(ctx, release, "go", "build", "-buildvcs=false", "-ldflags=-w", "-overlay", overlayFile, "-o", binary, "./"+mainPackage)
 	return binary, err
 }
 

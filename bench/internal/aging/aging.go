@@ -1,7 +1,7 @@
 // Package aging gives a new cluster what months of use leave behind: long logs, many timers and many
 // departed members.
 //
-// The fault lab also compiles the package against releases, so it may use only the API of the oldest.
+// The fault lab also compiles the package against the previous release, so it may use only that API.
 package aging
 
 import (

@@ -110,14 +110,14 @@ func TestGolden_Export(t *testing.T) {
 			f(t, c.Node(0))
 		})
 	}
-	if version := os.Getenv("OARLOCK_GOLDEN"); version != "" {
+	if writesGolden() {
 		withNode(func(t *testing.T, n *node.Node) {
 			_, err := n.Shard("key").Put(t.Context(), "key", []byte(value), nil)
 			must(t, err)
 			s.run(t, "", "jobs complete done --shard 1 --result result --yes", "export $DIR/export")
 			b, err := os.ReadFile(filepath.Join(s.vars["DIR"], "export"))
 			must(t, err)
-			writeGolden(t, version, "export.json", b)
+			writeGolden(t, "export.json", b)
 		})
 	}
 	for _, file := range goldenFiles(t, "export.json") {

@@ -20,26 +20,23 @@ import (
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 )
 
-// With OARLOCK_GOLDEN=VERSION, three processes of that release are killed after they have found that a
+// With OARLOCK_GOLDEN, three processes of the newest release are killed after they have found that a
 // replica of node-2 differs.
 func TestWriteGoldenDamagedCluster(t *testing.T) {
-	version := os.Getenv("OARLOCK_GOLDEN")
-	if version == "" {
-		t.Skip("set OARLOCK_GOLDEN to write the golden files of a release")
-	}
-	binary := rig.BuildRelease(t, version)
+	skipUnlessWritingGolden(t)
+	binary := rig.BuildRelease(t)
 	config := rig.Config{"Shards": goldenShards}
 	c := rig.New(t, goldenNodes, binary, config)
 	written := writeAndForge(t, c)
 	c.Start(2, binary, config)
 	c.AwaitReady()
-	c.Must(0, protocol.Request{Op: "admin", Key: "POST verify"})
 	c.Await("node-2 has stored its finding and the names of its peers", func() bool {
+		c.Must(0, protocol.Request{Op: "admin", Key: "POST verify"}) // A check skips a replica that has just started.
 		stored := storedState(t, os.DirFS(c.Dir(2)), ".")
 		return len(stored.Findings) > 0 && len(stored.PeerNames) == goldenNodes-1
 	})
 	acked := acknowledged{Records: map[string]write{forgedKey: written}}
-	writeGolden(t, version, "damaged.zip", killAndArchive(t, c, acked))
+	writeGolden(t, "damaged.zip", killAndArchive(t, c, acked))
 }
 
 // A node remembers the damage that a release has found, and the names of its peers.

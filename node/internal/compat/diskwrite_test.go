@@ -56,15 +56,12 @@ type write struct {
 	Revision uint64
 }
 
-// With OARLOCK_GOLDEN=VERSION, three processes of that release fill their directories and are
+// With OARLOCK_GOLDEN, three processes of the newest release fill their directories and are
 // killed. The archive has the directories as the processes left them, and the backup has the same
 // contents.
 func TestWriteGoldenCluster(t *testing.T) {
-	version := os.Getenv("OARLOCK_GOLDEN")
-	if version == "" {
-		t.Skip("set OARLOCK_GOLDEN to write the golden files of a release")
-	}
-	binary := rig.BuildRelease(t, version, "snapshots")
+	skipUnlessWritingGolden(t)
+	binary := rig.BuildRelease(t, "snapshots")
 	config := rig.Config{"Shards": goldenShards, "SessionTTL": goldenTTL, "Release": "v1"}
 	c := rig.New(t, goldenNodes, binary, config)
 	acked := acknowledged{Records: map[string]write{}}
@@ -97,16 +94,16 @@ func TestWriteGoldenCluster(t *testing.T) {
 	acked.Packages = writePackages(t, c)
 	acked.Entities = writeEntities(t, c)
 	acked.Messages = writeMessages(t, c)
-	acked.Tasks = writeTasks(t, c, taskSets(t, version))
-	acked.Paused = pauseTasks(t, c, 0, version, "silver")
+	acked.Tasks = writeTasks(t, c, allTaskSets())
+	acked.Paused = pauseTasks(t, c, 0, "silver")
 	fill(150) // enough for more snapshots, which then contain the lock
 	c.Must(0, protocol.Request{Op: "delete", Key: deletedKey})
 	c.Must(0, protocol.Request{Op: "put", Key: ephemeralKey, Ephemeral: true})
 	acked.JobToken = c.Must(2, protocol.Request{Op: "begin-job", Key: runningJob}).Number
 	fill(10)
 	backup := takeBackup(t, c, 0)
-	writeGolden(t, version, "cluster.backup", backup)
-	writeGolden(t, version, "cluster.zip", killAndArchive(t, c, acked))
+	writeGolden(t, "cluster.backup", backup)
+	writeGolden(t, "cluster.zip", killAndArchive(t, c, acked))
 }
 
 func killAndArchive(t *testing.T, c *rig.Cluster, acked acknowledged) []byte {

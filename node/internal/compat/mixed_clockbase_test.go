@@ -13,15 +13,11 @@ import (
 	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
 )
 
-// A released node without TokensFromClock blocks a bootstrap with that setting, but can run the cluster
-// afterwards. A release that has the setting takes part in the bootstrap.
+// A released node without TokensFromClock blocks a bootstrap with that setting, and takes part once it
+// has the setting. The cluster then keeps its tokens from the clock without the setting.
 func TestMixed_TokensFromClock(t *testing.T) {
 	rig.Require(t)
-	forReleasesSince(t, firstWithDefaultRollback, bootstrapFromClock)
-}
-
-func bootstrapFromClock(t *testing.T, version string) {
-	tree, old := rig.BuildTree(t), rig.BuildRelease(t, version)
+	tree, old := rig.BuildTree(t), rig.BuildRelease(t)
 	with, without := rig.Config{"Shards": 2, "TokensFromClock": true}, rig.Config{"Shards": 2}
 	c := rig.Stopped(t, 3)
 	c.Start(0, tree, with)
@@ -32,11 +28,7 @@ func bootstrapFromClock(t *testing.T, version string) {
 		return strings.Contains(string(log), "does not have TokensFromClock")
 	})
 	c.Kill(2)
-	if isSince(t, version, firstWithClock) {
-		c.Start(2, old, with)
-	} else {
-		c.Start(2, tree, with)
-	}
+	c.Start(2, old, with)
 	c.AwaitReady()
 
 	load := c.StartLoad()

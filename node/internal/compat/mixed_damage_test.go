@@ -28,11 +28,7 @@ import (
 func TestMixed_Damage(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	forReleasesSince(t, firstWithVerify, differBeside)
-}
-
-func differBeside(t *testing.T, version string) {
-	tree, release := rig.BuildTree(t), rig.BuildRelease(t, version)
+	tree, release := rig.BuildTree(t), rig.BuildRelease(t)
 	c := rig.New(t, 3, release, nil)
 	writeAndForge(t, c)
 	c.Start(2, tree, nil)
@@ -49,7 +45,7 @@ func differBeside(t *testing.T, version string) {
 
 	c.Must(0, protocol.Request{Op: "admin", Key: "POST verify"})
 	await(t, c, 2, "status", "", func(s node.Status) bool { return seenAs(node.UnfitDamage)(s) && !owns(s) })
-	await(t, c, 0, "status", "", func(s node.Status) bool { return seenAs("other")(s) || seenAs(node.UnfitDamage)(s) })
+	await(t, c, 0, "status", "", seenAs(node.UnfitDamage))
 	if got := c.Must(2, protocol.Request{Op: "readyz"}).Number; got != http.StatusOK {
 		t.Errorf("got %d from /readyz of the damaged node, want 200", got)
 	}

@@ -4,7 +4,6 @@ package compat_test
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"time"
 
@@ -14,20 +13,11 @@ import (
 	"github.com/oarlock/oarlock/node/internal/compat/rig"
 )
 
-// Health works with the nodes of each release. DrainNode drains them, or says why it cannot.
+// Health works with the nodes of the previous release, and DrainNode drains them.
 func TestMixed_OperateOldNodes(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	for _, version := range rig.Releases(t) {
-		t.Run(version, func(t *testing.T) {
-			t.Parallel()
-			operate(t, version)
-		})
-	}
-}
-
-func operate(t *testing.T, version string) {
-	c := rig.New(t, 4, rig.BuildRelease(t, version), rig.Config{"Shards": 2})
+	c := rig.New(t, 4, rig.BuildRelease(t), rig.Config{"Shards": 2})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	n, err := node.Open(ctx, node.Config{
@@ -43,11 +33,7 @@ func operate(t *testing.T, version string) {
 		h, err = n.Health(ctx)
 		return err == nil && h.Verdict == node.VerdictHealthy && h.FailureTolerance == 1
 	})
-	var want error
-	if version == oldestRelease {
-		want = errors.ErrUnsupported
-	}
-	if err := n.DrainNode(ctx, h.Shards[1].Owner); !errors.Is(err, want) {
-		t.Errorf("drain a node of the release: got %v, want %v", err, want)
+	if err := n.DrainNode(ctx, h.Shards[1].Owner); err != nil {
+		t.Errorf("drain a node of the release: %v", err)
 	}
 }

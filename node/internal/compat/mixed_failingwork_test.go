@@ -19,11 +19,7 @@ import (
 func TestMixed_FailingWork(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	forReleasesSince(t, firstWithUnfit, failBeside)
-}
-
-func failBeside(t *testing.T, version string) {
-	tree, old := rig.BuildTree(t), rig.BuildRelease(t, version)
+	tree, old := rig.BuildTree(t), rig.BuildRelease(t)
 	t.Run("UndoBesideOldPeers", func(t *testing.T) {
 		f := startBesidePeers(t, old, tree, rig.Config{"Release": "v2"})
 		f.awaitRuns("the keys have moved", [3]int{7, 7, 0}, [3]int{7, 7, 0})

@@ -23,33 +23,22 @@ import (
 func TestMixed_Packages(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	tree := rig.BuildTree(t)
-	for _, version := range rig.Releases(t)[1:] { // 0.1.0 has none of the packages
-		t.Run(version, func(t *testing.T) {
-			t.Parallel()
-			release := rig.BuildRelease(t, version)
-			c := rig.New(t, 3, release, rig.Config{"Shards": 2})
-			var status struct{ Format uint32 }
-			c.Status(0, &status)
-			u := packageUser{t: t, c: c, start: time.Now().Truncate(time.Second), format: status.Format}
-			for i := range c.Len() {
-				u.begin(i)
-			}
+	release, tree := rig.BuildRelease(t), rig.BuildTree(t)
+	config := rig.Config{"Shards": 2}
+	c := rig.New(t, 3, release, config)
+	u := packageUser{t: t, c: c, start: time.Now().Truncate(time.Second)}
+	for i := range c.Len() {
+		u.begin(i)
+	}
+	u.verify()
+	for _, binary := range []string{tree, release} {
+		for i := range c.Len() {
+			c.Stop(i)
+			c.Start(i, binary, config)
+			c.AwaitReady()
+			u.begin(i)
 			u.verify()
-			config := rig.Config{"Shards": 2}
-			if !isSince(t, version, firstWithDefaultRollback) {
-				config["MaxFormat"] = status.Format
-			}
-			for _, binary := range []string{tree, release} {
-				for i := range c.Len() {
-					c.Stop(i)
-					c.Start(i, binary, config)
-					c.AwaitReady()
-					u.begin(i)
-					u.verify()
-				}
-			}
-		})
+		}
 	}
 }
 
@@ -60,18 +49,14 @@ type packageUser struct {
 	start  time.Time // of the schedule, which is due every second
 	plan   pool.Plan
 	lastID uint64
-
-	format uint32 // of the release: 3 came with entities, rate limits and CRDTs, and 4 with messages
-	rounds int    // of verifyFeatures
+	rounds int // of verifyFeatures
 }
 
 func (u *packageUser) begin(i int) {
 	u.c.Must(i, protocol.Request{Op: "own-pool", Key: poolName, Count: partitions})
 	u.c.Must(i, protocol.Request{Op: "run-schedule", Key: scheduleName, Value: "* * * * * *", Start: u.start})
 	u.c.Must(i, protocol.Request{Op: "register", Key: serviceName, Value: u.c.Addr(i)})
-	if u.format >= 3 {
-		u.c.Must(i, protocol.Request{Op: "open-features"})
-	}
+	u.c.Must(i, protocol.Request{Op: "open-features"})
 }
 
 // verify checks every package through every node.
@@ -107,12 +92,8 @@ func (u *packageUser) verify() {
 		})
 	}
 	parties.Wait()
-	if u.format >= 3 {
-		u.verifyFeatures()
-	}
-	if u.format >= 4 {
-		u.verifyMessages()
-	}
+	u.verifyFeatures()
+	u.verifyMessages()
 }
 
 // verifyMessages sends a message from each of several entities. Each message must arrive once.

@@ -19,14 +19,9 @@ func TestMixed_RecoveryDrills(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
 	tree := rig.BuildTree(t)
-	for _, version := range rig.Releases(t) {
-		t.Run("TwoOfThreeDisksLost/"+version, func(t *testing.T) {
-			t.Parallel()
-			drillLostQuorum(newDrill(t, tree), version)
-		})
-	}
 	for name, run := range map[string]func(*drill){
 		"YesterdaysBackupWhileOldNodesRun": drillOldNodesRun,
+		"TwoOfThreeDisksLost":              drillLostQuorum,
 		"AllDisksLost":                     drillAllDisksLost,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -73,10 +68,10 @@ func drillOldNodesRun(d *drill) {
 	}
 }
 
-// drillLostQuorum follows "Recover from a lost quorum", for a cluster of the given release. The
+// drillLostQuorum follows "Recover from a lost quorum", for a cluster of the previous release. The
 // first lost disk makes the survivor part of every quorum, so no acknowledged write may be missing.
-func drillLostQuorum(d *drill, version string) {
-	old := rig.New(d.t, 3, rig.BuildRelease(d.t, version), d.config)
+func drillLostQuorum(d *drill) {
+	old := rig.New(d.t, 3, rig.BuildRelease(d.t), d.config)
 	d.write(old, 0, "early")
 	d.loseDisk(old, 0)
 	d.write(old, 1, "late")

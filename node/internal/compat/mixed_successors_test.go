@@ -20,11 +20,7 @@ import (
 func TestMixed_Successors(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	forReleasesSince(t, lastWithOneSuccessor, planBeside)
-}
-
-func planBeside(t *testing.T, version string) {
-	tree, release := rig.BuildTree(t), rig.BuildRelease(t, version)
+	tree, release := rig.BuildTree(t), rig.BuildRelease(t)
 	c := rig.New(t, 3, release, nil)
 	plans := 0
 	c.Await("the preferred owners", func() bool {

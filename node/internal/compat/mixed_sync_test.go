@@ -16,12 +16,8 @@ import (
 func TestMixed_Sync(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	forReleasesSince(t, firstWithSync, syncInTurns)
-}
-
-func syncInTurns(t *testing.T, version string) {
 	const key = tenants.OnShards + "/synced"
-	release, c := rig.BuildRelease(t, version), rig.Stopped(t, 4)
+	release, c := rig.BuildRelease(t), rig.Stopped(t, 4)
 	c.Start(0, release, rig.Config{"Bootstrap": 1, "Shards": 1})
 	for i, binary := range []string{release, rig.BuildTree(t), release} {
 		c.Start(i+1, binary, rig.Config{"NoReplicas": true, "Bootstrap": 0, "Shards": 0})

@@ -19,11 +19,9 @@ import (
 func TestMixed_Watches(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	forReleasesSince(t, lastWithUnlimitedReads, func(t *testing.T, version string) {
-		release, tree := rig.BuildRelease(t, version), rig.BuildTree(t)
-		t.Run("ReleaseServes", func(t *testing.T) { watchBeside(t, release, tree) })
-		t.Run("TreeServes", func(t *testing.T) { watchBeside(t, tree, release) })
-	})
+	release, tree := rig.BuildRelease(t), rig.BuildTree(t)
+	t.Run("ReleaseServes", func(t *testing.T) { watchBeside(t, release, tree) })
+	t.Run("TreeServes", func(t *testing.T) { watchBeside(t, tree, release) })
 }
 
 func watchBeside(t *testing.T, server, other string) {

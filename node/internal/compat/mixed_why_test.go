@@ -23,11 +23,7 @@ import (
 func TestMixed_HistoryOfMoves(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	forReleasesSince(t, firstWithDefaultRollback, recordMovesBeside)
-}
-
-func recordMovesBeside(t *testing.T, version string) {
-	ctx, old, c := t.Context(), rig.BuildRelease(t, version), rig.Stopped(t, 2)
+	ctx, old, c := t.Context(), rig.BuildRelease(t), rig.Stopped(t, 2)
 	c.Start(0, old, rig.Config{"Bootstrap": 1, "Shards": 1})
 	c.Start(1, old, rig.Config{"NoReplicas": true, "Bootstrap": 0, "Shards": 0})
 	c.AwaitReady()
@@ -68,12 +64,10 @@ func recordMovesBeside(t *testing.T, version string) {
 	c.Await("a key moves for balance", func() bool { return isStored(moves.Balance, keys...) })
 	c.Stop(1)
 	c.Await("a key moves for a shutdown", func() bool { return isStored(moves.Shutdown, keys...) })
-	if isSince(t, version, firstWithMoves) { // The release reads what the working tree has recorded.
-		for _, key := range keys {
-			await(t, c, 0, "admin", "GET why?set="+key.Name+"&key="+key.Key, func(h admin.KeyHistory) bool {
-				return len(h.Changes) > 0 && h.Changes[0].To == n.Name()
-			})
-		}
+	for _, key := range keys { // The release reads what the working tree has recorded.
+		await(t, c, 0, "admin", "GET why?set="+key.Name+"&key="+key.Key, func(h admin.KeyHistory) bool {
+			return len(h.Changes) > 0 && h.Changes[0].To == n.Name()
+		})
 	}
 
 	_, err = n.Plan(ctx)

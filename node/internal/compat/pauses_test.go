@@ -17,11 +17,8 @@ import (
 // has seen the value.
 type pausedTasks map[string]string
 
-// pauseTasks pauses one key of each set through node i, if the release knows pauses.
-func pauseTasks(t *testing.T, c *rig.Cluster, i int, version, value string) pausedTasks {
-	if !isSince(t, version, firstWithPerKey) {
-		return nil
-	}
+// pauseTasks pauses one key of each set through node i.
+func pauseTasks(t *testing.T, c *rig.Cluster, i int, value string) pausedTasks {
 	paused := pausedTasks{}
 	for _, set := range allTaskSets() {
 		key := set + "/paused"

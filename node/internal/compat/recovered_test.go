@@ -5,7 +5,6 @@ package compat_test
 import (
 	"context"
 	"errors"
-	"os"
 	"path"
 	"testing"
 	"testing/synctest"
@@ -35,14 +34,11 @@ func (d *drill) recoverOnNode0(c *rig.Cluster) {
 	d.write(c, 0, "after")
 }
 
-// With OARLOCK_GOLDEN=VERSION, three processes of that release are killed after a recovery, while
+// With OARLOCK_GOLDEN, three processes of the newest release are killed after a recovery, while
 // jobs are still held.
 func TestWriteGoldenRecoveredCluster(t *testing.T) {
-	version := os.Getenv("OARLOCK_GOLDEN")
-	if version == "" {
-		t.Skip("set OARLOCK_GOLDEN to write the golden files of a release")
-	}
-	d := newDrill(t, rig.BuildRelease(t, version))
+	skipUnlessWritingGolden(t)
+	d := newDrill(t, rig.BuildRelease(t))
 	d.config["Shards"] = goldenShards
 	c := rig.New(t, goldenNodes, d.binary, d.config)
 	c.Must(0, protocol.Request{Op: "job", Key: doneJob, Value: "result"})
@@ -51,7 +47,7 @@ func TestWriteGoldenRecoveredCluster(t *testing.T) {
 	for _, key := range d.keys {
 		acked.Records[key] = write{key, c.Must(0, protocol.Request{Op: "get", Key: key}).Number}
 	}
-	writeGolden(t, version, "recovered.zip", killAndArchive(t, c, acked))
+	writeGolden(t, "recovered.zip", killAndArchive(t, c, acked))
 }
 
 // Shards that a release has recovered keep their records, their base, and the hold on their jobs.
@@ -93,14 +89,9 @@ func TestGolden_RecoveredShards(t *testing.T) {
 func TestMixed_RecoveredShards(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	tree := rig.BuildTree(t)
-	for _, version := range rig.ReleasesSince(t, firstWithRecovery) {
-		t.Run(version, func(t *testing.T) {
-			release := rig.BuildRelease(t, version)
-			t.Run(version+"ToTree", func(t *testing.T) { recoverAndRoll(t, release, tree) })
-			t.Run("TreeTo"+version, func(t *testing.T) { recoverAndRoll(t, tree, release) })
-		})
-	}
+	release, tree := rig.BuildRelease(t), rig.BuildTree(t)
+	t.Run("ReleaseToTree", func(t *testing.T) { recoverAndRoll(t, release, tree) })
+	t.Run("TreeToRelease", func(t *testing.T) { recoverAndRoll(t, tree, release) })
 }
 
 func recoverAndRoll(t *testing.T, from, to string) {

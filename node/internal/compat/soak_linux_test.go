@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/internal/compat/rig"
@@ -35,20 +34,18 @@ func TestSoak(t *testing.T) {
 	}
 	length, err := time.ParseDuration(text)
 	must(t, err)
-	releases := rig.Releases(t)
-	release, tree := rig.BuildRelease(t, releases[len(releases)-1], "soak"), rig.BuildTree(t, "soak")
+	release, tree := rig.BuildRelease(t, "soak"), rig.BuildTree(t, "soak")
 	s := &soak{
 		config: rig.Config{"Shards": 4, "SessionTTL": 0, "History": 500, "Secret": node.GenerateSecret()},
 		tried:  map[string]int{}, done: map[string]int{}, succeeded: map[client]time.Time{},
 	}
-	s.packageUser = packageUser{t: t, c: rig.New(t, 3, release, s.config), start: time.Now().Truncate(time.Second), format: fsm.Version}
+	s.packageUser = packageUser{t: t, c: rig.New(t, 3, release, s.config), start: time.Now().Truncate(time.Second)}
 	for i := range s.c.Len() {
 		s.startClients(i)
 	}
 	for i := range s.c.Len() {
 		s.restart(i, s.c.Stop, tree)
 	}
-	s.c.Await("the format rises", func() bool { return usesFormat(s.c, fsm.Version) })
 	s.upgraded.Store(true)
 
 	var samples []protocol.Usage
@@ -115,7 +112,7 @@ type soak struct {
 	config      rig.Config
 	stopClients [3]func()
 	ids         sync.Map
-	upgraded    atomic.Bool // the cluster has the newest format
+	upgraded    atomic.Bool // all nodes run the working tree
 
 	mu          sync.Mutex           // guards the maps below
 	tried, done map[string]int       // by key: requests that may have taken effect, and those that have

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/compat/rig"
 	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
@@ -21,14 +20,6 @@ import (
 type taskStarts map[string]tenants.Start
 
 func allTaskSets() []string { return []string{tenants.OnShards, tenants.InPool, tenants.PerKey} }
-
-// taskSets returns the sets that a release can run.
-func taskSets(t *testing.T, version string) []string {
-	if isSince(t, version, firstWithPerKey) {
-		return allTaskSets()
-	}
-	return []string{tenants.OnShards, tenants.InPool}
-}
 
 func runTasks(c *rig.Cluster, i int, sets []string) {
 	for _, set := range sets {
@@ -104,12 +95,7 @@ func latestStart(t *testing.T, n *node.Node, key string) (start tenants.Start) {
 func TestMixed_Tasks(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	tree := rig.BuildTree(t)
-	forReleasesSince(t, firstWithTasks, func(t *testing.T, version string) { rollTasks(t, version, tree) })
-}
-
-func rollTasks(t *testing.T, version, tree string) {
-	release, sets := rig.BuildRelease(t, version), taskSets(t, version)
+	release, tree, sets := rig.BuildRelease(t), rig.BuildTree(t), allTaskSets()
 	c := rig.New(t, 3, release, nil)
 	starts := writeTasks(t, c, sets)
 	changes := 0
@@ -124,7 +110,7 @@ func rollTasks(t *testing.T, version, tree string) {
 	}
 	roll := func(binary string, nodes ...int) {
 		for _, i := range nodes {
-			paused := pauseTasks(t, c, i, version, "paused") // One version pauses, and the other resumes.
+			paused := pauseTasks(t, c, i, "paused") // One version pauses, and the other resumes.
 			c.Stop(i)
 			c.Start(i, binary, nil)
 			c.AwaitReady()
@@ -133,12 +119,6 @@ func rollTasks(t *testing.T, version, tree string) {
 			paused.resume(t, c, i)
 		}
 	}
-	roll(tree, 0, 1)
-	roll(release, 0)
-	roll(tree, 2, 0)
-	c.Await("the format rises", func() bool { return usesFormat(c, fsm.Version) })
-	change(1)
-	if isSince(t, version, firstWithDefaultRollback) {
-		roll(release, 0, 1, 2)
-	}
+	roll(tree, 0, 1, 2)
+	roll(release, 0, 1, 2)
 }

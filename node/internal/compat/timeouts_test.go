@@ -3,7 +3,6 @@
 package compat_test
 
 import (
-	"os"
 	"path"
 	"testing"
 	"testing/synctest"
@@ -20,14 +19,11 @@ const (
 	raisedTTL   = 20 * time.Second
 )
 
-// With OARLOCK_GOLDEN=VERSION, three processes of that release raise their timeouts because of slow
+// With OARLOCK_GOLDEN, three processes of the newest release raise their timeouts because of slow
 // disks, and are killed while a lock is held.
 func TestWriteGoldenSlowCluster(t *testing.T) {
-	version := os.Getenv("OARLOCK_GOLDEN")
-	if version == "" {
-		t.Skip("set OARLOCK_GOLDEN to write the golden files of a release")
-	}
-	c := rig.New(t, goldenNodes, rig.BuildRelease(t, version, "slow"), rig.Config{"Shards": goldenShards, "SessionTTL": 0})
+	skipUnlessWritingGolden(t)
+	c := rig.New(t, goldenNodes, rig.BuildRelease(t, "slow"), rig.Config{"Shards": goldenShards, "SessionTTL": 0})
 	put := protocol.Request{Op: "put", Key: changedKey, Value: "slow"}
 	for i := range c.Len() {
 		c.Await("the timeouts have risen", func() bool {
@@ -44,7 +40,7 @@ func TestWriteGoldenSlowCluster(t *testing.T) {
 		acked.Records[put.Key] = write{put.Value, c.Must(0, put).Number}
 	}
 	c.Must(1, protocol.Request{Op: "check", Key: heldLock, Token: acked.LockToken})
-	writeGolden(t, version, "slow.zip", killAndArchive(t, c, acked))
+	writeGolden(t, "slow.zip", killAndArchive(t, c, acked))
 }
 
 // Nodes with the default timeouts wait out the longer lease and TTL that a release has logged.

@@ -65,29 +65,27 @@ func checkVerified(t *testing.T, n *node.Node, want time.Time) {
 func TestMixed_VerifyAndRelease(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	forReleasesSince(t, firstWithVerify, func(t *testing.T, version string) {
-		const shards = 2
-		release, c := rig.BuildRelease(t, version), rig.Stopped(t, 3)
-		want := map[string]string{}
-		for i, binary := range []string{release, rig.BuildTree(t), release} {
-			name := fmt.Sprint("v", i)
-			want[fmt.Sprint("node-", i)] = name
-			c.Start(i, binary, rig.Config{"Shards": shards, "Release": name})
-		}
-		c.AwaitReady()
-		c.Must(0, protocol.Request{Op: "put", Key: limitsKey, Value: storedLimits})
+	const shards = 2
+	release, c := rig.BuildRelease(t), rig.Stopped(t, 3)
+	want := map[string]string{}
+	for i, binary := range []string{release, rig.BuildTree(t), release} {
+		name := fmt.Sprint("v", i)
+		want[fmt.Sprint("node-", i)] = name
+		c.Start(i, binary, rig.Config{"Shards": shards, "Release": name})
+	}
+	c.AwaitReady()
+	c.Must(0, protocol.Request{Op: "put", Key: limitsKey, Value: storedLimits})
 
-		for i := range 2 {
-			ended := verifyAll(t, c, i, shards)
-			await(t, c, 1-i, "last-verified", "", ended.Equal)
-			await(t, c, i, "status", "", func(s node.Status) bool {
-				got := map[string]string{}
-				for _, m := range s.Members {
-					got[m.Name] = m.Release
-				}
-				return cmp.Equal(got, want)
-			})
-			wantLimits(t, await(t, c, i, "get-limits", limitsKey, func(protocol.Limits) bool { return true }))
-		}
-	})
+	for i := range 2 {
+		ended := verifyAll(t, c, i, shards)
+		await(t, c, 1-i, "last-verified", "", ended.Equal)
+		await(t, c, i, "status", "", func(s node.Status) bool {
+			got := map[string]string{}
+			for _, m := range s.Members {
+				got[m.Name] = m.Release
+			}
+			return cmp.Equal(got, want)
+		})
+		wantLimits(t, await(t, c, i, "get-limits", limitsKey, func(protocol.Limits) bool { return true }))
+	}
 }

@@ -25,8 +25,6 @@ type Config struct {
 	Binary, Release string
 	// ReleaseFormat is the newest cluster format that the release supports.
 	ReleaseFormat uint32
-	// FailingWorkStays means that the release leaves failing work on its node.
-	FailingWorkStays bool
 	// Steady adds the workload that is measured during a lasting fault of the given Severity.
 	Steady          bool
 	Severity        schedule.Severity
@@ -80,18 +78,13 @@ func (c *Cluster) Now() time.Duration { return worker.Clock() - c.epoch }
 func (c *Cluster) Faults() []schedule.Fault {
 	filled := func(i int) { c.members[i].process.mayFail.Store(true) }
 	faults := append(schedule.ProcessFaults(c), c.Machines.Faults(filled)...)
-	if c.Release == "" { // Up to 0.7.0, an overloaded node may not recover.
-		faults = append(faults, schedule.Overload(c.overload))
-	}
-	return faults
+	return append(faults, schedule.Overload(c.overload))
 }
 
 // LastingFaults returns all lasting faults that the cluster supports.
 func (c *Cluster) LastingFaults() []schedule.LastingFault {
 	faults := append(c.Severity.ProcessFaults(c, c.slowDisk), c.Severity.AllSlowDisks(c.slowDisk), c.Severity.AllBusy(c.busy))
-	if !c.FailingWorkStays {
-		faults = append(faults, schedule.FailingWork(c.failWork))
-	}
+	faults = append(faults, schedule.FailingWork(c.failWork))
 	if hardware, ok := c.Machines.(schedule.Hardware); ok {
 		faults = append(faults, c.Severity.HardwareFaults(hardware)...)
 	}
@@ -127,7 +120,7 @@ func (c *Cluster) Start(i int) error {
 	if c.Release != "" && (m.process == nil && i%2 == 1 || m.process != nil && c.rand.IntN(2) == 0) {
 		binary = c.Release
 	}
-	config, err := json.Marshal(c.nodeConfig(i, binary == c.Release))
+	config, err := json.Marshal(c.nodeConfig(i))
 	if err != nil {
 		return err
 	}
@@ -161,7 +154,7 @@ func (c *Cluster) await(p *process, opened <-chan string) (addr string) {
 }
 
 // nodeConfig returns the fields of node.Config for the next start of node i.
-func (c *Cluster) nodeConfig(i int, release bool) map[string]any {
+func (c *Cluster) nodeConfig(i int) map[string]any {
 	var seeds []string
 	for k, m := range c.members {
 		if k != i && m.addr != "" {
@@ -176,11 +169,8 @@ func (c *Cluster) nodeConfig(i int, release bool) map[string]any {
 	if c.members[i].process == nil {
 		config["Bootstrap"], config["Shards"] = c.Nodes, c.Shards
 	}
-	plaintext := c.ReleaseFormat == 1 // 0.1.0 has no secret, so the other nodes must accept plaintext
-	config["Insecure"] = plaintext
-	if !release || !plaintext {
-		config["Secret"], config["MaxFormat"] = c.Secret, c.ReleaseFormat
-	}
+	config["Secret"] = c.Secret
+	config["MaxFormat"] = c.ReleaseFormat
 	return config
 }
 

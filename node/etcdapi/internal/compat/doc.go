@@ -1,2 +1,2 @@
-// Package compat runs the command oarlock-etcd of each release beside that of the working tree.
+// Package compat runs the command oarlock-etcd of the previous release beside that of the working tree.
 package compat

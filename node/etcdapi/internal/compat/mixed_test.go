@@ -21,24 +21,21 @@ import (
 
 const commandDir = "node/etcdapi/cmd/oarlock-etcd"
 
-// The command keeps the flags of each release. Three processes roll from that release to the working
-// tree and back under load, and keep their keys, leases, history and compacted revision.
+// The command keeps the flags of the previous release. Three processes roll from that release to the
+// working tree and back under load, and keep their keys, leases, history and compacted revision.
 func TestMixed_Etcd(t *testing.T) {
 	rig.Require(t)
-	tree := rig.BuildCommand(t, rig.Tree(t), commandDir)
-	for _, version := range rig.ReleasesSince(t, "0.6.0") {
-		t.Run(version, func(t *testing.T) {
-			_, err := os.Stat("../../testdata/" + version + ".backup") // TestGolden_Keyspace does not know the releases.
-			must(t, err)
-			release, flags := rig.BuildCommand(t, rig.Checkout(t, version), commandDir), flagsOf(t, tree)
-			for _, flag := range flagsOf(t, release) {
-				if !slices.Contains(flags, flag) {
-					t.Errorf("the command no longer has %s", flag)
-				}
-			}
-			roll(t, newCluster(t, release), tree, release)
-		})
+	version := rig.Previous(t)
+	_, err := os.Stat("../../testdata/" + version + ".backup") // TestGolden_Keyspace does not know the releases.
+	must(t, err)
+	release, tree := rig.BuildCommand(t, rig.Checkout(t, version), commandDir), rig.BuildCommand(t, rig.Tree(t), commandDir)
+	flags := flagsOf(t, tree)
+	for _, flag := range flagsOf(t, release) {
+		if !slices.Contains(flags, flag) {
+			t.Errorf("the command no longer has %s", flag)
+		}
 	}
+	roll(t, newCluster(t, release), tree, release)
 }
 
 // flagsOf lists a command's own flags with their arguments and defaults.

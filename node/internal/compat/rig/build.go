@@ -13,7 +13,8 @@ import (
 	"testing"
 )
 
-const workerDir = "node/internal/compat/worker"
+// WorkerDir is the folder of the worker in a source tree.
+const WorkerDir = "node/internal/compat/worker"
 
 // Require skips the test unless OARLOCK_MIXED is set. Building a release needs the Git history and
 // takes too long for a plain go test. ".ci/run all" sets the variable for all tests named TestMixed.
@@ -46,17 +47,18 @@ func ReleasesSince(t *testing.T, first string) []string {
 	return all[slices.Index(all, first):]
 }
 
-// Checkout returns the directory with the source of a release.
-//
-// A release between the oldest and the newest skips the test unless OARLOCK_NIGHTLY is set, so that
-// .ci/run does not get slower with each release. With OARLOCK_MIXED=newest, the oldest release skips it too.
-func Checkout(t *testing.T, version string) string {
+// Previous returns the newest release, which is the only release that runs beside the working tree.
+func Previous(t *testing.T) string {
 	t.Helper()
 	all := Releases(t)
-	if slices.Contains(all[1:len(all)-1], version) && os.Getenv("OARLOCK_NIGHTLY") == "" {
-		t.Skipf("set OARLOCK_NIGHTLY=1 to run release %s", version)
-	}
-	if version != all[len(all)-1] && os.Getenv("OARLOCK_MIXED") == "newest" {
+	return all[len(all)-1]
+}
+
+// Checkout returns the directory with the source of a release. With OARLOCK_MIXED=newest, any release
+// but the previous skips the test, because its build shares little with that of the working tree.
+func Checkout(t *testing.T, version string) string {
+	t.Helper()
+	if version != Previous(t) && os.Getenv("OARLOCK_MIXED") == "newest" {
 		t.Skipf("set OARLOCK_MIXED=1 to run release %s", version)
 	}
 	tree := Tree(t)
@@ -72,18 +74,17 @@ func BuildCommand(t *testing.T, source, folder string) string {
 // BuildTree builds the worker against the working tree, and returns the binary's path.
 func BuildTree(t *testing.T, tags ...string) string {
 	t.Helper()
-	return build(t, Tree(t), "./"+workerDir, "tree", "-tags", strings.Join(tags, ","))
+	return build(t, Tree(t), "./"+WorkerDir, "tree", "-tags", strings.Join(tags, ","))
 }
 
-// BuildRelease builds the working tree's worker against a release, and returns the binary's path.
-// The build has the given tags, and one that names the release, such as release0.1.0.
-// It skips the test if Checkout does.
-func BuildRelease(t *testing.T, version string, tags ...string) string {
+// BuildRelease builds the working tree's worker against the previous release, and returns the binary's path.
+func BuildRelease(t *testing.T, tags ...string) string {
 	t.Helper()
+	version := Previous(t)
 	tree, release := Tree(t), Checkout(t, version)
 	replace := map[string]string{}
 	for _, dir := range []string{release, tree} {
-		err := fs.WalkDir(os.DirFS(dir), workerDir, func(name string, d fs.DirEntry, err error) error {
+		err := fs.WalkDir(os.DirFS(dir), WorkerDir, func(name string, d fs.DirEntry, err error) error {
 			if err == nil && !d.IsDir() {
 				source := "" // hides the release's own worker
 				if dir == tree {
@@ -93,7 +94,7 @@ func BuildRelease(t *testing.T, version string, tags ...string) string {
 			}
 			return err
 		})
-		if err != nil && !os.IsNotExist(err) {
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -101,7 +102,7 @@ func BuildRelease(t *testing.T, version string, tags ...string) string {
 	if err := os.WriteFile(overlay, marshal(t, map[string]any{"Replace": replace}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return build(t, release, "./"+workerDir, version, "-overlay", overlay, "-tags", strings.Join(append(tags, "release"+version), ","))
+	return build(t, release, "./"+WorkerDir, version, "-overlay", overlay, "-tags", strings.Join(tags, ","))
 }
 
 // building allows one build at a time, so that parallel tests do not compile the same packages.

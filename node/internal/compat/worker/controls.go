@@ -1,5 +1,3 @@
-//go:build !release0.1.0 && !release0.2.0 && !release0.3.0 && !release0.4.0 && !release0.5.0
-
 package main
 
 import (
@@ -14,7 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
 )
 
-// control executes the operator's actions that came with release 0.6.0.
+// control executes the operator's actions.
 func control(ctx context.Context, n *node.Node, q protocol.Request) (r protocol.Reply, err error) {
 	switch q.Op {
 	case "plan-recovery":
@@ -37,8 +35,7 @@ func control(ctx context.Context, n *node.Node, q protocol.Request) (r protocol.
 	return r, set.Resume(ctx, q.Key)
 }
 
-// askAdmin passes a request such as "GET status" to the admin API, which also reaches the features that
-// a release has no names for.
+// askAdmin passes a request such as "GET status" to the admin API.
 func askAdmin(ctx context.Context, n *node.Node, request string) (protocol.Reply, error) {
 	method, route, _ := strings.Cut(request, " ")
 	operator := func(*http.Request) (admin.Access, error) {

@@ -1,5 +1,3 @@
-//go:build !release0.1.0 && !release0.2.0
-
 package main
 
 import (
@@ -18,7 +16,7 @@ import (
 	"github.com/oarlock/oarlock/node/limit"
 )
 
-// features are the entities, rate limits and CRDTs, which came with release 0.3.0.
+// features are the entities, rate limits and CRDTs.
 type features struct {
 	banks   map[string]*bank.Operation // by kind
 	limiter *limit.Limiter

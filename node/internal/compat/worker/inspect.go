@@ -1,5 +1,3 @@
-//go:build !release0.1.0 && !release0.2.0 && !release0.3.0 && !release0.4.0 && !release0.5.0 && !release0.6.0 && !release0.7.0
-
 package main
 
 import (
@@ -9,7 +7,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
 )
 
-// inspect executes the operations that came with release 0.8.0.
+// inspect executes the operations that verify replicas and decode a record.
 func inspect(ctx context.Context, n *node.Node, q protocol.Request) (protocol.Reply, error) {
 	switch q.Op {
 	case "verify":

@@ -1,6 +1,6 @@
 // Command worker runs one node and executes the requests that arrive on its standard input. It
-// exits when that input ends. The rig builds it against each release and against the working tree,
-// so code that needs a newer API than that of the oldest release has a build constraint.
+// exits when that input ends. The rig builds it against the previous release and against the working
+// tree, so it may use only the API that both have.
 package main
 
 import (

@@ -1,5 +1,3 @@
-//go:build !release0.1.0
-
 package main
 
 import (
@@ -19,7 +17,7 @@ import (
 	"github.com/oarlock/oarlock/node/pool"
 )
 
-// packages executes the operations of the packages that build on a node, which release 0.1.0 lacks.
+// packages executes the operations of the packages that build on a node.
 func packages(ctx context.Context, n *node.Node, q protocol.Request) (r protocol.Reply, err error) {
 	switch q.Op {
 	case "own-pool":

@@ -1,5 +1,3 @@
-//go:build !release0.1.0
-
 package main
 
 import (
@@ -11,7 +9,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
 )
 
-// recovery executes the operations of the recovery drills, which release 0.1.0 lacks.
+// recovery executes the operations of the recovery drills.
 func recovery(ctx context.Context, n *node.Node, q protocol.Request) (r protocol.Reply, err error) {
 	switch q.Op {
 	case "backup":

@@ -1,5 +1,3 @@
-//go:build !release0.1.0 && !release0.2.0 && !release0.3.0 && !release0.4.0 && !release0.5.0 && !release0.6.0
-
 package main
 
 import (

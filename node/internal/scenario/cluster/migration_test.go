@@ -3,8 +3,6 @@
 package cluster_test
 
 import (
-	"os"
-	"strings"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -95,13 +93,13 @@ func awaitPhase(c *rig.Cluster, want node.SecurityPhase) {
 	}
 }
 
-// Real processes under load go from release 0.1.0 to a name and a secret, and then to another
-// secret. No lock, write or job is lost.
+// Real processes under load go from the previous release to a name and a secret, and then to
+// another secret. No lock, write or job is lost.
 func TestMixed_AdoptAndRotateSecret(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
 	tree, first, second := rig.BuildTree(t), node.GenerateSecret(), node.GenerateSecret()
-	c := rig.New(t, 3, rig.BuildRelease(t, "0.1.0"), rig.Config{"Insecure": true})
+	c := rig.New(t, 3, rig.BuildRelease(t), rig.Config{"Insecure": true})
 	load := c.StartLoad()
 	load.AwaitProgress()
 
@@ -115,23 +113,4 @@ func TestMixed_AdoptAndRotateSecret(t *testing.T) {
 	load.Roll(c.Stop, tree, rig.Config{"ClusterName": "billing", "Secret": second})
 	awaitPhase(c, node.SecurityEncrypted)
 	load.Verify()
-}
-
-// Release 0.1.0 knows nothing of cluster names, and still cannot join a named cluster.
-func TestMixed_ReleaseCannotJoinNamedCluster(t *testing.T) {
-	rig.Require(t)
-	t.Parallel()
-	c := rig.New(t, 3, rig.BuildTree(t), rig.Config{"ClusterName": "billing"})
-	c.Kill(2)
-	if err := os.RemoveAll(c.Dir(2)); err != nil {
-		t.Fatal(err)
-	}
-	c.Start(2, rig.BuildRelease(t, "0.1.0"), rig.Config{"Bootstrap": 0})
-	c.Await("the release says that it finds no cluster", func() bool {
-		log, _ := os.ReadFile(c.Dir(2) + ".log")
-		return strings.Contains(string(log), "belongs to no cluster and finds none")
-	})
-	if log, _ := os.ReadFile(c.Dir(0) + ".log"); !strings.Contains(string(log), "different ClusterName") {
-		t.Errorf("the cluster did not log the cause:\n%s", log)
-	}
 }

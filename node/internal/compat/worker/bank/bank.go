@@ -1,5 +1,4 @@
-// Package bank is the kind of entities that the releases and the working tree share in the tests. It
-// may use only the API of release 0.3.0.
+// Package bank is the kind of entities that the releases and the working tree share in the tests.
 package bank
 
 import (
@@ -64,24 +63,13 @@ func Open(ctx context.Context, n *node.Node, name string) (kind *entity.Kind[Acc
 	})
 	op = entity.Define(kind, "change", func(ctx context.Context, e *entity.Entity[Account], c Change) (Account, error) {
 		if c.Payee != "" {
-			if err := send(ctx, op, c.Payee, Change{Amount: c.Pay}); err != nil {
+			if err := op.Send(ctx, c.Payee, Change{Amount: c.Pay}); err != nil {
 				return Account{}, err
 			}
 		}
 		return change(e, c)
 	})
 	return kind, op, nil
-}
-
-// send calls op.Send, which release 0.3.0 lacks.
-func send(ctx context.Context, op *Operation, key string, c Change) error {
-	sender, ok := any(op).(interface {
-		Send(context.Context, string, Change) error
-	})
-	if !ok {
-		return errors.ErrUnsupported
-	}
-	return sender.Send(ctx, key, c)
 }
 
 func change(e *entity.Entity[Account], c Change) (Account, error) {

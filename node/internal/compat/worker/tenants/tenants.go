@@ -1,4 +1,4 @@
-// Package tenants has the task sets of the compatibility tests. It needs release 0.5.0 or later.
+// Package tenants has the task sets of the compatibility tests.
 package tenants
 
 import (
@@ -16,7 +16,7 @@ import (
 const (
 	OnShards = "tenant-tasks"
 	InPool   = "pooled-tasks"
-	PerKey   = "placed-tasks" // needs release 0.6.0
+	PerKey   = "placed-tasks"
 )
 
 // A Start describes the latest run of a task. It is the value of the record with the task's key.
@@ -27,7 +27,7 @@ type Start struct {
 
 // Open opens one of the sets.
 func Open(ctx context.Context, n *node.Node, name string) (_ *task.Set[string], err error) {
-	opts := optionsOf(name)
+	opts := task.Options{PerKey: name == PerKey}
 	if name == InPool {
 		partitions := 0
 		for range n.Shards() {
@@ -52,7 +52,7 @@ func Run(ctx context.Context, n *node.Node, set *task.Set[string], overlap func(
 		}
 		var last int64
 		for {
-			// The write outlives ctx, because 0.5.0 does not fence it against the next run on this node.
+			// The write outlives ctx, so only its guard protects the next run on this node.
 			count, err := shard.Add(context.WithoutCancel(ctx), "count/"+t.Key, 1)
 			if err != nil {
 				return err

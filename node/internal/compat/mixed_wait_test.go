@@ -16,9 +16,9 @@ import (
 	"github.com/oarlock/oarlock/node/internal/compat/worker/tenants"
 )
 
-// useNewFeatures runs tasks that fail on node 2, until that node is unfit and the history has the moves.
+// failTasksOnOneNode runs tasks that fail on node 2, until that node is unfit and the history has the moves.
 // The returned function checks that the tasks continue after a rollback.
-func useNewFeatures(t *testing.T, c *rig.Cluster) (checkRolledBack func()) {
+func failTasksOnOneNode(t *testing.T, c *rig.Cluster) (checkRolledBack func()) {
 	const broken = 2 // The last node to be rolled back stays unfit beside the older release.
 	sets := []string{tenants.PerKey}
 	runTasks(c, 0, sets)
@@ -52,12 +52,8 @@ func useNewFeatures(t *testing.T, c *rig.Cluster) (checkRolledBack func()) {
 func TestMixed_RollbackDuringTheWait(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
-	forReleasesSince(t, firstWithDefaultRollback, rollBackDuringTheWait)
-}
-
-func rollBackDuringTheWait(t *testing.T, version string) {
-	next, old := rig.BuildTree(t, "nextformat"), rig.BuildRelease(t, version)
-	c := rig.New(t, 3, next, rig.Config{"TokensFromClock": true, "MaxFormat": 6}) // 0.6.0 cannot create this cluster.
+	next, old := rig.BuildTree(t, "nextformat"), rig.BuildRelease(t)
+	c := rig.New(t, 3, next, rig.Config{"TokensFromClock": true, "MaxFormat": 6}) // A new cluster would start at the next format.
 	startAll := func(binary string) {
 		for i := range c.Len() {
 			c.Start(i, binary, nil)

@@ -1,7 +1,0 @@
-//go:build release0.5.0
-
-package tenants
-
-import "github.com/oarlock/oarlock/node/task"
-
-func optionsOf(string) task.Options { return task.Options{} }
