@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"sync"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
@@ -20,8 +21,9 @@ import (
 //	/startupz  200 if the next node of a rollout may be restarted
 //	/status    Status as JSON, with Stats under "stats"
 //
-// A probe that fails responds with 503 and the reason. The handler has no access control, so serve
-// it only where your own operators and probes can reach it.
+// A probe that fails responds with 503 and the reason. The handler has no access control, so it
+// hides keys and the errors of your functions. It names nodes and their addresses, so serve it only
+// where your own operators and probes can reach it.
 //
 // # Liveness and readiness
 //
@@ -98,6 +100,11 @@ type restorationBody struct {
 }
 
 func newStatusBody(status Status, stats Stats) statusBody {
+	status.Err = base.Redact(status.Err)
+	status.Problems = base.RedactAll(status.Problems)
+	for i, seed := range status.SeedErrors {
+		status.SeedErrors[i].Err = base.Redact(seed.Err)
+	}
 	body := statusBody{Status: status, Stats: stats}
 	for _, s := range status.Shards {
 		body.Shards = append(body.Shards, shardBody{s, s.Token, s.Applied})
@@ -112,7 +119,7 @@ func writeProbeResult(w http.ResponseWriter, err error) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	if err != nil {
 		w.WriteHeader(http.StatusServiceUnavailable)
-		_, _ = fmt.Fprintln(w, err)
+		_, _ = fmt.Fprintln(w, base.Redact(err.Error()))
 		return
 	}
 	_, _ = fmt.Fprintln(w, "ok")

@@ -28,6 +28,7 @@ const (
 	// PermStatus allows reading health, members, shards, the plan and the timeline.
 	PermStatus Permission = "status"
 	// PermRead allows reading keys, values, locks, jobs, pools, entities, schedules and services.
+	// Without it, the status hides the keys and errors in its problems and warnings.
 	PermRead Permission = "read"
 	// PermWrite allows putting and deleting records.
 	PermWrite Permission = "write"

@@ -8,9 +8,9 @@
 //	}))
 //
 // Every route needs one [Permission]. Without [Options.Authorize] the handler serves only the
-// status of the cluster: no values or lock names, no keys but those of invalid Live values, and no
-// changes. Each change is written to an audit log. The handler does not encrypt, so serve it with
-// TLS beyond loopback.
+// status of the cluster. Keys, values and the errors of your functions appear only with [PermRead].
+// Each change is written to an audit log. The handler does not encrypt, so serve it with TLS beyond
+// loopback.
 //
 // Keys, values and names may hold any bytes, and travel as [Text] without loss. Pass everything
 // that you print through [Printable]. Tokens and revisions are JSON strings, because they can

@@ -200,7 +200,7 @@ func (c *call) readAtMost(limit int64) ([]byte, error) {
 }
 
 func (c *call) writeError(err error) {
-	e := errorOf(err)
+	e := c.discloseError(err)
 	if e.Status == http.StatusUnauthorized {
 		c.w.Header().Set("WWW-Authenticate", `Bearer realm="oarlock"`)
 	}

@@ -153,8 +153,12 @@ func (c *call) putRecord() (Written, error) {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx(), bridge.Allow(c.node, livePatience))
 	defer cancel()
-	if refusal := bridge.LiveRefusal(ctx, s, key, rev); refusal != nil {
+	switch refusal := bridge.LiveRefusal(ctx, s, key, rev); {
+	case refusal == nil:
+	case c.access.Has(PermRead):
 		written.LiveError = Text(refusal.Error())
+	default: // The error comes from the user's validation, and may quote other data.
+		written.LiveError = "the value is invalid, and the reason needs the permission read"
 	}
 	return written, nil
 }

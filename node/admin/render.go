@@ -82,7 +82,8 @@ func (c *call) newView(p page) view {
 func (c *call) renderError(p page, err error) {
 	v := c.newView(p)
 	// The page shows the submitted body again, so that the user does not lose an edit.
-	v.Err, v.Data = errorOf(err), string(c.body)
+	v.Data = string(c.body)
+	v.Err = c.discloseError(err)
 	v.Live = p.load != nil && p.refreshes() && v.Err.Status == http.StatusServiceUnavailable
 	if v.SignIn && (errors.Is(err, ErrUnauthenticated) || errors.Is(err, ErrForbidden)) {
 		c.render(v, "sign-in")

@@ -23,7 +23,7 @@ func (c *Client) Startup(ctx context.Context) error {
 
 func (c *call) startup() (startup, error) {
 	if err := c.node.CheckStartup(c.ctx()); err != nil {
-		return startup{Reason: err.Error()}, nil
+		return startup{Reason: c.disclose(err.Error())}, nil
 	}
 	return startup{Started: true}, nil
 }

@@ -142,13 +142,16 @@ func (c *Client) Shards(ctx context.Context) ([]Shard, error) {
 // Plan returns the replica moves that are in progress or due; see [node.Node.Plan].
 func (c *Client) Plan(ctx context.Context) ([]Move, error) { return getItems[Move](ctx, c, "plan") }
 
-// clusterHealth returns the same result throughout a call, so that the parts of a page agree.
+// clusterHealth returns the same result throughout a call, so that the parts of a page agree. All routes
+// and pages get the health here, without the texts that the sender may not see.
 func (c *call) clusterHealth() (node.Health, error) {
 	if c.seenHealth == nil {
 		h, err := c.health.get(c.ctx(), c.node.Health)
 		if err != nil {
 			return h, err
 		}
+		h.Problems = c.discloseAll(h.Problems)
+		h.Warnings = c.discloseAll(h.Warnings)
 		c.seenHealth = &h
 	}
 	return *c.seenHealth, nil

@@ -73,8 +73,10 @@ func (c *call) verify() error {
 		case <-time.After(heartbeat):
 		case err := <-done:
 			if err != nil {
-				return errors.Join(err, out.Encode(verifyLine{Error: errorOf(err)}))
+				return errors.Join(err, out.Encode(verifyLine{Error: c.discloseError(err)}))
 			}
+			report.Problems = c.discloseAll(report.Problems)
+			report.Skipped = c.discloseAll(report.Skipped)
 			return out.Encode(verifyLine{Report: &report})
 		}
 	}

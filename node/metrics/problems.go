@@ -10,9 +10,6 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/printable"
 )
 
-// maxBadValues limits the series whose label is a key.
-const maxBadValues = 20
-
 // unfitMembers reports the peers too, because a sick node may not answer its own scrapes.
 func unfitMembers(v local, emit emitFunc) {
 	unfit := map[[2]string]bool{} // Names need not be unique.
@@ -26,9 +23,14 @@ func unfitMembers(v local, emit emitFunc) {
 	}
 }
 
+// badValues has no label for the key, because a scrape needs no permission.
 func badValues(v local, emit emitFunc) {
-	for _, bad := range v.badValues[:min(len(v.badValues), maxBadValues)] {
-		emit(1, strconv.Itoa(bad.Shard), printable.Quote(bad.Key))
+	counts := map[int]int{} // by shard
+	for _, bad := range v.badValues {
+		counts[bad.Shard]++
+	}
+	for shard, count := range counts {
+		emit(float64(count), strconv.Itoa(shard))
 	}
 }
 

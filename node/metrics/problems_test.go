@@ -10,7 +10,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// The metrics name an invalid Live value and an unfit peer for as long as the faults last.
+// The metrics count an invalid Live value and name an unfit peer for as long as the faults last.
 func TestCollector_Problems(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		const key = "rate\xff"
@@ -19,7 +19,7 @@ func TestCollector_Problems(t *testing.T) {
 		harness.MustPut(t, s, key, "6O")
 		c.Disk(2).Low(true)
 		time.Sleep(30 * time.Second)
-		faults := series{`live_value_invalid{"rate\xff",1}`: 1, "member_unfit{node-2,full_disk}": 1}
+		faults := series{"live_value_invalid{1}": 1, "member_unfit{node-2,full_disk}": 1}
 		scrape().want(t, faults)
 
 		c.Disk(2).Low(false)

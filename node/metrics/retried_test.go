@@ -133,7 +133,7 @@ func failsSlowly(<-chan struct{}) error {
 // Each function of the user that oarlock retries is reported on every node while it keeps failing, and no
 // longer after a success. Only the log has the error.
 func TestRetriedWork(t *testing.T) {
-	const election, late = `election "billing" keeps failing`, "has not returned after its"
+	const election, late = "keeps failing in shard 1", "has not returned after its"
 	for name, row := range map[string]struct {
 		run                         func(subject) // nil for Config.Discover
 		fault                       fault
@@ -143,9 +143,9 @@ func TestRetriedWork(t *testing.T) {
 		"Own":           {subject.own, fails, "own,", "Own keeps failing", secretError, false},
 		"Pool":          {subject.pool, fails, "pool,billing", `pool "billing" keeps failing`, secretError, false},
 		"Task":          {subject.task, fails, "task,billing", `set "billing" keeps failing`, secretError, false},
-		"Lead":          {subject.lead, fails, "lead,billing", election, secretError, false},
-		"LeadSlowly":    {subject.lead, failsSlowly, "lead,billing", election, "election=billing", false},
-		"LeadResigns":   {subject.leadAndResign, fails, "lead,billing", election, secretError, false},
+		"Lead":          {subject.lead, fails, "lead,", election, secretError, false},
+		"LeadSlowly":    {subject.lead, failsSlowly, "lead,", election, "election=billing", false},
+		"LeadResigns":   {subject.leadAndResign, fails, "lead,", election, secretError, false},
 		"Cron":          {schedule(cron.Options{MaxBackoff: 20 * time.Second}), fails, "cron,billing", `schedule "billing" keeps failing`, secretError, false},
 		"CronSkips":     {schedule(cron.Options{MaxFailures: 1}), panics, "cron,billing", `schedule "billing" keeps failing`, secretError, false},
 		"CronHangs":     {schedule(cron.Options{Timeout: time.Second}), hangs, "cron,billing", `schedule "billing" hangs`, late, false},
@@ -153,7 +153,7 @@ func TestRetriedWork(t *testing.T) {
 		"SyncHangs":     {subject.sync, hangs, "sync,billing", `Sync of task set "billing" hangs`, late, false},
 		"SyncPanics":    {subject.sync, panics, "sync,billing", `Sync of task set "billing" keeps failing`, secretError, false},
 		"Alarm":         {subject.alarm, fails, "alarm,billing", "its alarm keeps failing", secretError, true},
-		"Message":       {subject.message, fails, "message,billing", `"bank" keeps failing`, secretError, true},
+		"Message":       {subject.message, fails, "message,billing", "its message to billing", secretError, true},
 		"Check":         {subject.check, fails, "check,billing", `service "billing" keeps failing`, secretError, false},
 		"Discover":      {nil, fails, "discover,", "Discover keeps failing", secretError, false},
 		"DiscoverEmpty": {nil, func(<-chan struct{}) error { return nil }, "discover,", "Discover keeps failing", "no addresses", false},
@@ -292,13 +292,13 @@ func TestRetriedWork_SuccessElsewhere(t *testing.T) {
 			t.Errorf("got %d queries in five minutes, want 6 to 40", got)
 		}
 		wantReported(t, c, "node-5, node-6: Sync of", "sync,billing", true)
-		wantReported(t, c, "node-5, node-6: the leader", "lead,billing", true)
+		wantReported(t, c, "node-5, node-6: the leader", "lead,", true)
 
 		healthy := subject{ctx: t.Context(), n: c.Node(0), once: func(context.Context) error { return nil }}
 		go healthy.lead() // Stops with the test.
 		go healthy.sync() // Stops with the test.
 		time.Sleep(70 * time.Second)
 		wantReported(t, c, "Sync of", "sync,billing", false)
-		wantReported(t, c, "the leader of", "lead,billing", false)
+		wantReported(t, c, "the leader of", "lead,", false)
 	})
 }

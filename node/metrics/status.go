@@ -67,7 +67,7 @@ func statusFamilies() []statusFamily {
 		}},
 		{gauge("oarlock_members", "Nodes that this node knows of, by their state in gossip.", "state"), members},
 		{gauge("oarlock_member_unfit", "1 for each running node that is unfit for work.", "member", "reason"), unfitMembers},
-		{gauge("oarlock_live_value_invalid", "1 for each record that a Live value on this node refuses.", "shard", "key"), badValues},
+		{gauge("oarlock_live_value_invalid", "Records that Live values on this node refuse.", "shard"), badValues},
 		single(gauge("oarlock_certificate_problem", "1 while the node's certificate or its renewal is unusable."), func(v local) float64 { return oneIf(v.certificate != nil) }),
 		{gauge("oarlock_damage", "Damaged files of this node, and its replicas that differ from the others.", "kind"), damage},
 		single(gauge("oarlock_insecure", "1 if the node accepts plaintext."), func(v local) float64 { return oneIf(v.Insecure) }),

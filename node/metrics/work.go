@@ -17,6 +17,9 @@ type failedWork struct {
 
 func failedWorkOf(n *node.Node) (all []failedWork) {
 	for _, s := range bridge.Of(n).Runtime.Failures.Summaries() {
+		if s.Kind == base.WorkLead { // The name of an election may contain a key, as that of a lock does.
+			s.Name = ""
+		}
 		all = append(all, failedWork{string(s.Kind), s.Name, s.Failing, s.Total})
 	}
 	return all

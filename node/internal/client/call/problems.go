@@ -14,7 +14,8 @@ type Problems struct {
 	sources sync.Map // has a *func() []string as each key
 }
 
-// Add registers a source until remove is called. The source must not block.
+// Add registers a source until remove is called. The source must not block, and its texts must quote the
+// user's data; see base.Redact.
 func (p *Problems) Add(source func() []string) (remove func()) {
 	p.sources.Store(&source, nil)
 	return func() {

@@ -116,7 +116,10 @@ func (m machine) sourceAddresses(ctx context.Context, c node.Config) ([]net.IP, 
 	ctx, cancel := context.WithTimeout(ctx, discoverTimeout)
 	defer cancel()
 	seeds, err := c.Discover(ctx)
-	if err == nil && len(seeds) == 0 {
+	switch {
+	case err != nil:
+		err = base.QuoteError(err)
+	case len(seeds) == 0:
 		err = errors.New("the answer is empty")
 	}
 	if err != nil {

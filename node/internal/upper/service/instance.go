@@ -17,6 +17,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 	"github.com/oarlock/oarlock/node/metrics"
@@ -193,7 +194,7 @@ func (i *Instance) ServeReady(w http.ResponseWriter, r *http.Request) {
 	case !i.started.Load():
 		bridge.Of(i.Node).Work.NoteUnready()
 		// The start usually waits for a cluster, and the node's problems say why.
-		reasons := append([]string{"the service is starting"}, i.Node.Status().Problems...)
+		reasons := append([]string{"the service is starting"}, base.RedactAll(i.Node.Status().Problems)...)
 		http.Error(w, strings.Join(reasons, "\n"), http.StatusServiceUnavailable)
 	default:
 		i.probes.ServeHTTP(w, r)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
@@ -35,7 +36,7 @@ func (o *opening) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	dir, name := path.Split(r.URL.Path)
 	reason := "the node is opening"
 	if err := o.seedErr.Load(); err != nil {
-		reason = "the node waits for a seed to choose its address: " + (*err).Error()
+		reason = "the node waits for a seed to choose its address: " + base.Redact((*err).Error())
 	} else if name != "livez" {
 		syncx.SleepOrWake(r.Context(), o.opened.Done(), openingPatience)
 	}
