@@ -150,6 +150,111 @@ func (x *AskReply) GetBody() []byte {
 	return nil
 }
 
+// UptimeRequest asks when the callee's process started.
+type UptimeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UptimeRequest) Reset() {
+	*x = UptimeRequest{}
+	mi := &file_node_internal_wire_ask_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UptimeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UptimeRequest) ProtoMessage() {}
+
+func (x *UptimeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_ask_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UptimeRequest.ProtoReflect.Descriptor instead.
+func (*UptimeRequest) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_ask_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *UptimeRequest) GetHeader() *Header {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+type UptimeReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`     // the callee, because its address may have passed to another node
+	Nonce         uint64                 `protobuf:"fixed64,2,opt,name=nonce,proto3" json:"nonce,omitempty"` // the callee's process
+	Age           int64                  `protobuf:"varint,4,opt,name=age,proto3" json:"age,omitempty"`      // nanoseconds since the callee was opened
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UptimeReply) Reset() {
+	*x = UptimeReply{}
+	mi := &file_node_internal_wire_ask_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UptimeReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UptimeReply) ProtoMessage() {}
+
+func (x *UptimeReply) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_ask_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UptimeReply.ProtoReflect.Descriptor instead.
+func (*UptimeReply) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_ask_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *UptimeReply) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *UptimeReply) GetNonce() uint64 {
+	if x != nil {
+		return x.Nonce
+	}
+	return 0
+}
+
+func (x *UptimeReply) GetAge() int64 {
+	if x != nil {
+		return x.Age
+	}
+	return 0
+}
+
 var File_node_internal_wire_ask_proto protoreflect.FileDescriptor
 
 const file_node_internal_wire_ask_proto_rawDesc = "" +
@@ -164,7 +269,13 @@ const file_node_internal_wire_ask_proto_rawDesc = "" +
 	"\bAskReply\x12\x14\n" +
 	"\x05found\x18\x01 \x01(\bR\x05found\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\bR\x06failed\x12\x12\n" +
-	"\x04body\x18\x03 \x01(\fR\x04bodyB/Z-github.com/oarlock/oarlock/node/internal/wireb\x06proto3"
+	"\x04body\x18\x03 \x01(\fR\x04body\"@\n" +
+	"\rUptimeRequest\x12/\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\"U\n" +
+	"\vUptimeReply\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05nonce\x18\x02 \x01(\x06R\x05nonce\x12\x10\n" +
+	"\x03age\x18\x04 \x01(\x03R\x03ageJ\x04\b\x03\x10\x04J\x04\b\x05\x10\x06B/Z-github.com/oarlock/oarlock/node/internal/wireb\x06proto3"
 
 var (
 	file_node_internal_wire_ask_proto_rawDescOnce sync.Once
@@ -178,19 +289,22 @@ func file_node_internal_wire_ask_proto_rawDescGZIP() []byte {
 	return file_node_internal_wire_ask_proto_rawDescData
 }
 
-var file_node_internal_wire_ask_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_node_internal_wire_ask_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_node_internal_wire_ask_proto_goTypes = []any{
-	(*AskRequest)(nil), // 0: oarlock.wire.v1.AskRequest
-	(*AskReply)(nil),   // 1: oarlock.wire.v1.AskReply
-	(*Header)(nil),     // 2: oarlock.wire.v1.Header
+	(*AskRequest)(nil),    // 0: oarlock.wire.v1.AskRequest
+	(*AskReply)(nil),      // 1: oarlock.wire.v1.AskReply
+	(*UptimeRequest)(nil), // 2: oarlock.wire.v1.UptimeRequest
+	(*UptimeReply)(nil),   // 3: oarlock.wire.v1.UptimeReply
+	(*Header)(nil),        // 4: oarlock.wire.v1.Header
 }
 var file_node_internal_wire_ask_proto_depIdxs = []int32{
-	2, // 0: oarlock.wire.v1.AskRequest.header:type_name -> oarlock.wire.v1.Header
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	4, // 0: oarlock.wire.v1.AskRequest.header:type_name -> oarlock.wire.v1.Header
+	4, // 1: oarlock.wire.v1.UptimeRequest.header:type_name -> oarlock.wire.v1.Header
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_node_internal_wire_ask_proto_init() }
@@ -205,7 +319,7 @@ func file_node_internal_wire_ask_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_internal_wire_ask_proto_rawDesc), len(file_node_internal_wire_ask_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -76,7 +76,7 @@ func (x ForwardEnd_Cause) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ForwardEnd_Cause.Descriptor instead.
 func (ForwardEnd_Cause) EnumDescriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{14, 0}
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{5, 0}
 }
 
 type ForwardResponse_Action int32
@@ -140,286 +140,12 @@ func (x ForwardResponse_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ForwardResponse_Action.Descriptor instead.
 func (ForwardResponse_Action) EnumDescriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{15, 0}
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{6, 0}
 }
 
-// ForwardKeyRequest asks for the key with which HTTP requests for the callee are signed.
-type ForwardKeyRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ForwardKeyRequest) Reset() {
-	*x = ForwardKeyRequest{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[0]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ForwardKeyRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ForwardKeyRequest) ProtoMessage() {}
-
-func (x *ForwardKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[0]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ForwardKeyRequest.ProtoReflect.Descriptor instead.
-func (*ForwardKeyRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{0}
-}
-
-func (x *ForwardKeyRequest) GetHeader() *Header {
-	if x != nil {
-		return x.Header
-	}
-	return nil
-}
-
-type ForwardKeyReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`     // the callee, because its address may have passed to another node
-	Nonce         uint64                 `protobuf:"fixed64,2,opt,name=nonce,proto3" json:"nonce,omitempty"` // the callee's process
-	Key           []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
-	Age           int64                  `protobuf:"varint,4,opt,name=age,proto3" json:"age,omitempty"`                                       // nanoseconds since the callee was opened
-	TakesTickets  bool                   `protobuf:"varint,5,opt,name=takes_tickets,json=takesTickets,proto3" json:"takes_tickets,omitempty"` // the callee can send a ForwardOriginRequest
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ForwardKeyReply) Reset() {
-	*x = ForwardKeyReply{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[1]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ForwardKeyReply) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ForwardKeyReply) ProtoMessage() {}
-
-func (x *ForwardKeyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[1]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ForwardKeyReply.ProtoReflect.Descriptor instead.
-func (*ForwardKeyReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{1}
-}
-
-func (x *ForwardKeyReply) GetNode() string {
-	if x != nil {
-		return x.Node
-	}
-	return ""
-}
-
-func (x *ForwardKeyReply) GetNonce() uint64 {
-	if x != nil {
-		return x.Nonce
-	}
-	return 0
-}
-
-func (x *ForwardKeyReply) GetKey() []byte {
-	if x != nil {
-		return x.Key
-	}
-	return nil
-}
-
-func (x *ForwardKeyReply) GetAge() int64 {
-	if x != nil {
-		return x.Age
-	}
-	return 0
-}
-
-func (x *ForwardKeyReply) GetTakesTickets() bool {
-	if x != nil {
-		return x.TakesTickets
-	}
-	return false
-}
-
-// ForwardStartRequest lets a forwarded request run before the first byte of its body has arrived.
-type ForwardStartRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Attempt       []byte                 `protobuf:"bytes,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ForwardStartRequest) Reset() {
-	*x = ForwardStartRequest{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ForwardStartRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ForwardStartRequest) ProtoMessage() {}
-
-func (x *ForwardStartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ForwardStartRequest.ProtoReflect.Descriptor instead.
-func (*ForwardStartRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *ForwardStartRequest) GetHeader() *Header {
-	if x != nil {
-		return x.Header
-	}
-	return nil
-}
-
-func (x *ForwardStartRequest) GetAttempt() []byte {
-	if x != nil {
-		return x.Attempt
-	}
-	return nil
-}
-
-type ForwardStartReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Started       bool                   `protobuf:"varint,1,opt,name=started,proto3" json:"started,omitempty"` // false if no such request is waiting
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ForwardStartReply) Reset() {
-	*x = ForwardStartReply{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[3]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ForwardStartReply) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ForwardStartReply) ProtoMessage() {}
-
-func (x *ForwardStartReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[3]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ForwardStartReply.ProtoReflect.Descriptor instead.
-func (*ForwardStartReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{3}
-}
-
-func (x *ForwardStartReply) GetStarted() bool {
-	if x != nil {
-		return x.Started
-	}
-	return false
-}
-
-// ForwardOriginRequest asks the forwarding node for the ForwardOrigin that a reference stands for.
-type ForwardOriginRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Attempt       []byte                 `protobuf:"bytes,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ForwardOriginRequest) Reset() {
-	*x = ForwardOriginRequest{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[4]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ForwardOriginRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ForwardOriginRequest) ProtoMessage() {}
-
-func (x *ForwardOriginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[4]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ForwardOriginRequest.ProtoReflect.Descriptor instead.
-func (*ForwardOriginRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{4}
-}
-
-func (x *ForwardOriginRequest) GetHeader() *Header {
-	if x != nil {
-		return x.Header
-	}
-	return nil
-}
-
-func (x *ForwardOriginRequest) GetAttempt() []byte {
-	if x != nil {
-		return x.Attempt
-	}
-	return nil
-}
-
-// ForwardOrigin holds the parts of an HTTP request that forwarding changes. It travels in a signed
-// HTTP header.
+// ForwardOrigin holds the parts of an HTTP request that forwarding changes.
 type ForwardOrigin struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
-	Attempt          []byte                 `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"` // random
-	Age              int64                  `protobuf:"varint,2,opt,name=age,proto3" json:"age,omitempty"`        // the receiver's age at the time of signing, as the sender estimates it
 	RemoteAddr       string                 `protobuf:"bytes,3,opt,name=remote_addr,json=remoteAddr,proto3" json:"remote_addr,omitempty"`
 	LocalAddr        string                 `protobuf:"bytes,4,opt,name=local_addr,json=localAddr,proto3" json:"local_addr,omitempty"`
 	Host             []byte                 `protobuf:"bytes,5,opt,name=host,proto3" json:"host,omitempty"`
@@ -432,14 +158,13 @@ type ForwardOrigin struct {
 	Tls              *ForwardTLS            `protobuf:"bytes,12,opt,name=tls,proto3" json:"tls,omitempty"`
 	RequestHeader    []*ForwardField        `protobuf:"bytes,13,rep,name=request_header,json=requestHeader,proto3" json:"request_header,omitempty"`    // a field without values was absent
 	ResponseHeader   []*ForwardField        `protobuf:"bytes,14,rep,name=response_header,json=responseHeader,proto3" json:"response_header,omitempty"` // set by middleware on the forwarding node
-	Sender           string                 `protobuf:"bytes,15,opt,name=sender,proto3" json:"sender,omitempty"`                                       // the forwarding node; up to 0.5.0 only in a reference, beside attempt and age
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ForwardOrigin) Reset() {
 	*x = ForwardOrigin{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[5]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -451,7 +176,7 @@ func (x *ForwardOrigin) String() string {
 func (*ForwardOrigin) ProtoMessage() {}
 
 func (x *ForwardOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[5]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -464,21 +189,7 @@ func (x *ForwardOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardOrigin.ProtoReflect.Descriptor instead.
 func (*ForwardOrigin) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{5}
-}
-
-func (x *ForwardOrigin) GetAttempt() []byte {
-	if x != nil {
-		return x.Attempt
-	}
-	return nil
-}
-
-func (x *ForwardOrigin) GetAge() int64 {
-	if x != nil {
-		return x.Age
-	}
-	return 0
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{0}
 }
 
 func (x *ForwardOrigin) GetRemoteAddr() string {
@@ -565,13 +276,6 @@ func (x *ForwardOrigin) GetResponseHeader() []*ForwardField {
 	return nil
 }
 
-func (x *ForwardOrigin) GetSender() string {
-	if x != nil {
-		return x.Sender
-	}
-	return ""
-}
-
 type ForwardField struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -582,7 +286,7 @@ type ForwardField struct {
 
 func (x *ForwardField) Reset() {
 	*x = ForwardField{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[6]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -594,7 +298,7 @@ func (x *ForwardField) String() string {
 func (*ForwardField) ProtoMessage() {}
 
 func (x *ForwardField) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[6]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -607,7 +311,7 @@ func (x *ForwardField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardField.ProtoReflect.Descriptor instead.
 func (*ForwardField) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{6}
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *ForwardField) GetName() string {
@@ -640,7 +344,7 @@ type ForwardTLS struct {
 
 func (x *ForwardTLS) Reset() {
 	*x = ForwardTLS{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[7]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -652,7 +356,7 @@ func (x *ForwardTLS) String() string {
 func (*ForwardTLS) ProtoMessage() {}
 
 func (x *ForwardTLS) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[7]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -665,7 +369,7 @@ func (x *ForwardTLS) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardTLS.ProtoReflect.Descriptor instead.
 func (*ForwardTLS) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{7}
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ForwardTLS) GetVersion() uint32 {
@@ -733,7 +437,7 @@ type ForwardChain struct {
 
 func (x *ForwardChain) Reset() {
 	*x = ForwardChain{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[8]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -745,7 +449,7 @@ func (x *ForwardChain) String() string {
 func (*ForwardChain) ProtoMessage() {}
 
 func (x *ForwardChain) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[8]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -758,7 +462,7 @@ func (x *ForwardChain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardChain.ProtoReflect.Descriptor instead.
 func (*ForwardChain) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{8}
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ForwardChain) GetCertificates() [][]byte {
@@ -766,224 +470,6 @@ func (x *ForwardChain) GetCertificates() [][]byte {
 		return x.Certificates
 	}
 	return nil
-}
-
-// ForwardProbeRequest asks whether a handler would accept a request for a key now.
-type ForwardProbeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Handler       []byte                 `protobuf:"bytes,2,opt,name=handler,proto3" json:"handler,omitempty"` // as named in the handler's refusal
-	Key           []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ForwardProbeRequest) Reset() {
-	*x = ForwardProbeRequest{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[9]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ForwardProbeRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ForwardProbeRequest) ProtoMessage() {}
-
-func (x *ForwardProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[9]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ForwardProbeRequest.ProtoReflect.Descriptor instead.
-func (*ForwardProbeRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{9}
-}
-
-func (x *ForwardProbeRequest) GetHeader() *Header {
-	if x != nil {
-		return x.Header
-	}
-	return nil
-}
-
-func (x *ForwardProbeRequest) GetHandler() []byte {
-	if x != nil {
-		return x.Handler
-	}
-	return nil
-}
-
-func (x *ForwardProbeRequest) GetKey() []byte {
-	if x != nil {
-		return x.Key
-	}
-	return nil
-}
-
-type ForwardProbeReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Refused       bool                   `protobuf:"varint,1,opt,name=refused,proto3" json:"refused,omitempty"`
-	Hint          string                 `protobuf:"bytes,2,opt,name=hint,proto3" json:"hint,omitempty"` // the node that may own the key
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ForwardProbeReply) Reset() {
-	*x = ForwardProbeReply{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[10]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ForwardProbeReply) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ForwardProbeReply) ProtoMessage() {}
-
-func (x *ForwardProbeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[10]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ForwardProbeReply.ProtoReflect.Descriptor instead.
-func (*ForwardProbeReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{10}
-}
-
-func (x *ForwardProbeReply) GetRefused() bool {
-	if x != nil {
-		return x.Refused
-	}
-	return false
-}
-
-func (x *ForwardProbeReply) GetHint() string {
-	if x != nil {
-		return x.Hint
-	}
-	return ""
-}
-
-// ForwardDeadlineRequest asks the forwarding node to move a deadline of the client's connection.
-type ForwardDeadlineRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Attempt       []byte                 `protobuf:"bytes,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Write         bool                   `protobuf:"varint,3,opt,name=write,proto3" json:"write,omitempty"`     // the write deadline, and otherwise the read deadline
-	Timeout       int64                  `protobuf:"varint,4,opt,name=timeout,proto3" json:"timeout,omitempty"` // nanoseconds from now, or 0 for no deadline
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ForwardDeadlineRequest) Reset() {
-	*x = ForwardDeadlineRequest{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[11]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ForwardDeadlineRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ForwardDeadlineRequest) ProtoMessage() {}
-
-func (x *ForwardDeadlineRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[11]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ForwardDeadlineRequest.ProtoReflect.Descriptor instead.
-func (*ForwardDeadlineRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{11}
-}
-
-func (x *ForwardDeadlineRequest) GetHeader() *Header {
-	if x != nil {
-		return x.Header
-	}
-	return nil
-}
-
-func (x *ForwardDeadlineRequest) GetAttempt() []byte {
-	if x != nil {
-		return x.Attempt
-	}
-	return nil
-}
-
-func (x *ForwardDeadlineRequest) GetWrite() bool {
-	if x != nil {
-		return x.Write
-	}
-	return false
-}
-
-func (x *ForwardDeadlineRequest) GetTimeout() int64 {
-	if x != nil {
-		return x.Timeout
-	}
-	return 0
-}
-
-type ForwardDeadlineReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ForwardDeadlineReply) Reset() {
-	*x = ForwardDeadlineReply{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[12]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ForwardDeadlineReply) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ForwardDeadlineReply) ProtoMessage() {}
-
-func (x *ForwardDeadlineReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[12]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ForwardDeadlineReply.ProtoReflect.Descriptor instead.
-func (*ForwardDeadlineReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{12}
 }
 
 // ForwardRequest begins a stream.
@@ -1004,7 +490,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[13]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1016,7 +502,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[13]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1029,7 +515,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{13}
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ForwardRequest) GetMethod() []byte {
@@ -1108,7 +594,7 @@ type ForwardEnd struct {
 
 func (x *ForwardEnd) Reset() {
 	*x = ForwardEnd{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[14]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1120,7 +606,7 @@ func (x *ForwardEnd) String() string {
 func (*ForwardEnd) ProtoMessage() {}
 
 func (x *ForwardEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[14]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1133,7 +619,7 @@ func (x *ForwardEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardEnd.ProtoReflect.Descriptor instead.
 func (*ForwardEnd) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{14}
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ForwardEnd) GetCause() ForwardEnd_Cause {
@@ -1183,7 +669,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[15]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1195,7 +681,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[15]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1208,7 +694,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{15}
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ForwardResponse) GetAction() ForwardResponse_Action {
@@ -1278,26 +764,8 @@ var File_node_internal_wire_forward_proto protoreflect.FileDescriptor
 
 const file_node_internal_wire_forward_proto_rawDesc = "" +
 	"\n" +
-	" node/internal/wire/forward.proto\x12\x0foarlock.wire.v1\x1a\x1dnode/internal/wire/wire.proto\"D\n" +
-	"\x11ForwardKeyRequest\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\"\x84\x01\n" +
-	"\x0fForwardKeyReply\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
-	"\x05nonce\x18\x02 \x01(\x06R\x05nonce\x12\x10\n" +
-	"\x03key\x18\x03 \x01(\fR\x03key\x12\x10\n" +
-	"\x03age\x18\x04 \x01(\x03R\x03age\x12#\n" +
-	"\rtakes_tickets\x18\x05 \x01(\bR\ftakesTickets\"`\n" +
-	"\x13ForwardStartRequest\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x18\n" +
-	"\aattempt\x18\x02 \x01(\fR\aattempt\"-\n" +
-	"\x11ForwardStartReply\x12\x18\n" +
-	"\astarted\x18\x01 \x01(\bR\astarted\"a\n" +
-	"\x14ForwardOriginRequest\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x18\n" +
-	"\aattempt\x18\x02 \x01(\fR\aattempt\"\xa6\x04\n" +
-	"\rForwardOrigin\x12\x18\n" +
-	"\aattempt\x18\x01 \x01(\fR\aattempt\x12\x10\n" +
-	"\x03age\x18\x02 \x01(\x03R\x03age\x12\x1f\n" +
+	" node/internal/wire/forward.proto\x12\x0foarlock.wire.v1\"\xf4\x03\n" +
+	"\rForwardOrigin\x12\x1f\n" +
 	"\vremote_addr\x18\x03 \x01(\tR\n" +
 	"remoteAddr\x12\x1d\n" +
 	"\n" +
@@ -1314,8 +782,7 @@ const file_node_internal_wire_forward_proto_rawDesc = "" +
 	"\x05close\x18\v \x01(\bR\x05close\x12-\n" +
 	"\x03tls\x18\f \x01(\v2\x1b.oarlock.wire.v1.ForwardTLSR\x03tls\x12D\n" +
 	"\x0erequest_header\x18\r \x03(\v2\x1d.oarlock.wire.v1.ForwardFieldR\rrequestHeader\x12F\n" +
-	"\x0fresponse_header\x18\x0e \x03(\v2\x1d.oarlock.wire.v1.ForwardFieldR\x0eresponseHeader\x12\x16\n" +
-	"\x06sender\x18\x0f \x01(\tR\x06sender\":\n" +
+	"\x0fresponse_header\x18\x0e \x03(\v2\x1d.oarlock.wire.v1.ForwardFieldR\x0eresponseHeaderJ\x04\b\x01\x10\x02J\x04\b\x02\x10\x03J\x04\b\x0f\x10\x10\":\n" +
 	"\fForwardField\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06values\x18\x02 \x03(\fR\x06values\"\xa4\x02\n" +
@@ -1331,20 +798,7 @@ const file_node_internal_wire_forward_proto_rawDesc = "" +
 	"\x04peer\x18\a \x01(\v2\x1d.oarlock.wire.v1.ForwardChainR\x04peer\x129\n" +
 	"\bverified\x18\b \x03(\v2\x1d.oarlock.wire.v1.ForwardChainR\bverified\"2\n" +
 	"\fForwardChain\x12\"\n" +
-	"\fcertificates\x18\x01 \x03(\fR\fcertificates\"r\n" +
-	"\x13ForwardProbeRequest\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x18\n" +
-	"\ahandler\x18\x02 \x01(\fR\ahandler\x12\x10\n" +
-	"\x03key\x18\x03 \x01(\fR\x03key\"A\n" +
-	"\x11ForwardProbeReply\x12\x18\n" +
-	"\arefused\x18\x01 \x01(\bR\arefused\x12\x12\n" +
-	"\x04hint\x18\x02 \x01(\tR\x04hint\"\x93\x01\n" +
-	"\x16ForwardDeadlineRequest\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x18\n" +
-	"\aattempt\x18\x02 \x01(\fR\aattempt\x12\x14\n" +
-	"\x05write\x18\x03 \x01(\bR\x05write\x12\x18\n" +
-	"\atimeout\x18\x04 \x01(\x03R\atimeout\"\x16\n" +
-	"\x14ForwardDeadlineReply\"\xc2\x02\n" +
+	"\fcertificates\x18\x01 \x03(\fR\fcertificates\"\xc2\x02\n" +
 	"\x0eForwardRequest\x12\x16\n" +
 	"\x06method\x18\x01 \x01(\fR\x06method\x12\x10\n" +
 	"\x03uri\x18\x02 \x01(\fR\x03uri\x126\n" +
@@ -1405,51 +859,36 @@ func file_node_internal_wire_forward_proto_rawDescGZIP() []byte {
 }
 
 var file_node_internal_wire_forward_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_node_internal_wire_forward_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_node_internal_wire_forward_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_node_internal_wire_forward_proto_goTypes = []any{
-	(ForwardEnd_Cause)(0),          // 0: oarlock.wire.v1.ForwardEnd.Cause
-	(ForwardResponse_Action)(0),    // 1: oarlock.wire.v1.ForwardResponse.Action
-	(*ForwardKeyRequest)(nil),      // 2: oarlock.wire.v1.ForwardKeyRequest
-	(*ForwardKeyReply)(nil),        // 3: oarlock.wire.v1.ForwardKeyReply
-	(*ForwardStartRequest)(nil),    // 4: oarlock.wire.v1.ForwardStartRequest
-	(*ForwardStartReply)(nil),      // 5: oarlock.wire.v1.ForwardStartReply
-	(*ForwardOriginRequest)(nil),   // 6: oarlock.wire.v1.ForwardOriginRequest
-	(*ForwardOrigin)(nil),          // 7: oarlock.wire.v1.ForwardOrigin
-	(*ForwardField)(nil),           // 8: oarlock.wire.v1.ForwardField
-	(*ForwardTLS)(nil),             // 9: oarlock.wire.v1.ForwardTLS
-	(*ForwardChain)(nil),           // 10: oarlock.wire.v1.ForwardChain
-	(*ForwardProbeRequest)(nil),    // 11: oarlock.wire.v1.ForwardProbeRequest
-	(*ForwardProbeReply)(nil),      // 12: oarlock.wire.v1.ForwardProbeReply
-	(*ForwardDeadlineRequest)(nil), // 13: oarlock.wire.v1.ForwardDeadlineRequest
-	(*ForwardDeadlineReply)(nil),   // 14: oarlock.wire.v1.ForwardDeadlineReply
-	(*ForwardRequest)(nil),         // 15: oarlock.wire.v1.ForwardRequest
-	(*ForwardEnd)(nil),             // 16: oarlock.wire.v1.ForwardEnd
-	(*ForwardResponse)(nil),        // 17: oarlock.wire.v1.ForwardResponse
-	(*Header)(nil),                 // 18: oarlock.wire.v1.Header
+	(ForwardEnd_Cause)(0),       // 0: oarlock.wire.v1.ForwardEnd.Cause
+	(ForwardResponse_Action)(0), // 1: oarlock.wire.v1.ForwardResponse.Action
+	(*ForwardOrigin)(nil),       // 2: oarlock.wire.v1.ForwardOrigin
+	(*ForwardField)(nil),        // 3: oarlock.wire.v1.ForwardField
+	(*ForwardTLS)(nil),          // 4: oarlock.wire.v1.ForwardTLS
+	(*ForwardChain)(nil),        // 5: oarlock.wire.v1.ForwardChain
+	(*ForwardRequest)(nil),      // 6: oarlock.wire.v1.ForwardRequest
+	(*ForwardEnd)(nil),          // 7: oarlock.wire.v1.ForwardEnd
+	(*ForwardResponse)(nil),     // 8: oarlock.wire.v1.ForwardResponse
 }
 var file_node_internal_wire_forward_proto_depIdxs = []int32{
-	18, // 0: oarlock.wire.v1.ForwardKeyRequest.header:type_name -> oarlock.wire.v1.Header
-	18, // 1: oarlock.wire.v1.ForwardStartRequest.header:type_name -> oarlock.wire.v1.Header
-	18, // 2: oarlock.wire.v1.ForwardOriginRequest.header:type_name -> oarlock.wire.v1.Header
-	9,  // 3: oarlock.wire.v1.ForwardOrigin.tls:type_name -> oarlock.wire.v1.ForwardTLS
-	8,  // 4: oarlock.wire.v1.ForwardOrigin.request_header:type_name -> oarlock.wire.v1.ForwardField
-	8,  // 5: oarlock.wire.v1.ForwardOrigin.response_header:type_name -> oarlock.wire.v1.ForwardField
-	10, // 6: oarlock.wire.v1.ForwardTLS.peer:type_name -> oarlock.wire.v1.ForwardChain
-	10, // 7: oarlock.wire.v1.ForwardTLS.verified:type_name -> oarlock.wire.v1.ForwardChain
-	18, // 8: oarlock.wire.v1.ForwardProbeRequest.header:type_name -> oarlock.wire.v1.Header
-	18, // 9: oarlock.wire.v1.ForwardDeadlineRequest.header:type_name -> oarlock.wire.v1.Header
-	7,  // 10: oarlock.wire.v1.ForwardRequest.origin:type_name -> oarlock.wire.v1.ForwardOrigin
-	8,  // 11: oarlock.wire.v1.ForwardRequest.trailer:type_name -> oarlock.wire.v1.ForwardField
-	0,  // 12: oarlock.wire.v1.ForwardEnd.cause:type_name -> oarlock.wire.v1.ForwardEnd.Cause
-	8,  // 13: oarlock.wire.v1.ForwardEnd.trailer:type_name -> oarlock.wire.v1.ForwardField
-	1,  // 14: oarlock.wire.v1.ForwardResponse.action:type_name -> oarlock.wire.v1.ForwardResponse.Action
-	8,  // 15: oarlock.wire.v1.ForwardResponse.header:type_name -> oarlock.wire.v1.ForwardField
-	8,  // 16: oarlock.wire.v1.ForwardResponse.trailer:type_name -> oarlock.wire.v1.ForwardField
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	4,  // 0: oarlock.wire.v1.ForwardOrigin.tls:type_name -> oarlock.wire.v1.ForwardTLS
+	3,  // 1: oarlock.wire.v1.ForwardOrigin.request_header:type_name -> oarlock.wire.v1.ForwardField
+	3,  // 2: oarlock.wire.v1.ForwardOrigin.response_header:type_name -> oarlock.wire.v1.ForwardField
+	5,  // 3: oarlock.wire.v1.ForwardTLS.peer:type_name -> oarlock.wire.v1.ForwardChain
+	5,  // 4: oarlock.wire.v1.ForwardTLS.verified:type_name -> oarlock.wire.v1.ForwardChain
+	2,  // 5: oarlock.wire.v1.ForwardRequest.origin:type_name -> oarlock.wire.v1.ForwardOrigin
+	3,  // 6: oarlock.wire.v1.ForwardRequest.trailer:type_name -> oarlock.wire.v1.ForwardField
+	0,  // 7: oarlock.wire.v1.ForwardEnd.cause:type_name -> oarlock.wire.v1.ForwardEnd.Cause
+	3,  // 8: oarlock.wire.v1.ForwardEnd.trailer:type_name -> oarlock.wire.v1.ForwardField
+	1,  // 9: oarlock.wire.v1.ForwardResponse.action:type_name -> oarlock.wire.v1.ForwardResponse.Action
+	3,  // 10: oarlock.wire.v1.ForwardResponse.header:type_name -> oarlock.wire.v1.ForwardField
+	3,  // 11: oarlock.wire.v1.ForwardResponse.trailer:type_name -> oarlock.wire.v1.ForwardField
+	12, // [12:12] is the sub-list for method output_type
+	12, // [12:12] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_node_internal_wire_forward_proto_init() }
@@ -1457,14 +896,13 @@ func file_node_internal_wire_forward_proto_init() {
 	if File_node_internal_wire_forward_proto != nil {
 		return
 	}
-	file_node_internal_wire_wire_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_internal_wire_forward_proto_rawDesc), len(file_node_internal_wire_forward_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   16,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -16,8 +16,8 @@ import (
 // anyway. The client may be waiting for the handler to speak first.
 const SilenceDelay = 20 * time.Millisecond
 
-// UnavailableText is the body of a refusal. It is part of the protocol, and must not change.
-const UnavailableText = "no owner was reached; nothing was done"
+// unavailableText is the body of a refusal. Release 0.10.0 recognizes a refusal by it.
+const unavailableText = "no owner was reached; nothing was done"
 
 // RespondUnavailable responds that the request did not run and may be sent again.
 func RespondUnavailable(w http.ResponseWriter) {
@@ -29,7 +29,7 @@ func RespondUnavailable(w http.ResponseWriter) {
 	h["Content-Type"] = values[1:2:2]
 	h["X-Content-Type-Options"] = values[2:3:3]
 	w.WriteHeader(http.StatusServiceUnavailable)
-	_, _ = io.WriteString(w, UnavailableText+"\n")
+	_, _ = io.WriteString(w, unavailableText+"\n")
 }
 
 // RespondInvalid responds that no node can run the request.

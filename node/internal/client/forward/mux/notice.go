@@ -5,9 +5,9 @@ type Reason byte
 
 // The reasons for Cancel are part of the protocol.
 const (
-	Unspecified Reason = 0 // the peer runs 0.6.0, or has sent a reason that this release does not know
+	Unspecified Reason = 0 // the peer has sent a reason that this release does not know
 	InputEnded  Reason = 1 // the client has closed its side of the connection
-	Expired     Reason = 2 // the deadline that came with the request has passed
+	Expired     Reason = 2 // the request's deadline has passed; only release 0.10.0 sends this
 	Withdrawn   Reason = 3 // the peer's program has canceled the request, or an HTTP/2 client has
 )
 

@@ -13,8 +13,6 @@ import (
 const (
 	// cancelPatience is how long the relay of an aborted request waits for the handler to end its response.
 	cancelPatience = inflight.Grace / 4
-	// expiryDelay lets the middleware of a 0.6.0 holder reach its own deadline before it is canceled.
-	expiryDelay = 250 * time.Millisecond
 	// noticeDelay stands for the time that an HTTP/1 server takes to notice that its client has closed.
 	noticeDelay = 10 * time.Millisecond
 )
@@ -23,8 +21,7 @@ const (
 // respond long after that, so the relay stops waiting only if the request is aborted.
 func passCancellation(request *inflight.Request, s *mux.Stream) {
 	switch {
-	case errors.Is(request.HTTP.Context().Err(), context.DeadlineExceeded):
-		time.AfterFunc(expiryDelay, func() { s.Cancel(mux.Expired) })
+	case errors.Is(request.HTTP.Context().Err(), context.DeadlineExceeded): // The handler's context has the same deadline.
 	case inflight.InputEnded(request.HTTP):
 		s.Cancel(mux.InputEnded)
 	default:
