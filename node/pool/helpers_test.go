@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
