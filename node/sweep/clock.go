@@ -41,6 +41,9 @@ func (r reading) now() time.Time { return r.value.Add(time.Since(r.at)) }
 // now may only be called after refresh has succeeded.
 func (c *clock) now() time.Time { return c.latest.Load().now() }
 
+// expiry returns when the clocks must be compared again.
+func (c *clock) expiry() time.Time { return c.latest.Load().at.Add(clockLife) }
+
 // refresh compares the clocks, unless that has happened recently. It fails only if ctx ends.
 func (c *clock) refresh(ctx context.Context) error {
 	if err := c.comparing.Lock(ctx); err != nil {
