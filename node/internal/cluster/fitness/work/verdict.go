@@ -21,7 +21,7 @@ type Verdict struct {
 // Verdict returns the verdict on a unit, which is pending at first. The caller must call Withdraw in the end.
 func (s *Set) Verdict(unit uint64) *Verdict {
 	v := &Verdict{set: s, unit: unit}
-	v.enter(young)
+	v.Suspend()
 	return v
 }
 
@@ -34,6 +34,9 @@ func (v *Verdict) Worked() {
 // Assume notes that the unit has no work left in its round, and no sign of a fault. The unit counts as working, but
 // does not prove that the loop works on this node now.
 func (v *Verdict) Assume() { v.enter(finished) }
+
+// Suspend makes the verdict pending again. The unit neither works nor fails, but the gate waits for it.
+func (v *Verdict) Suspend() { v.enter(young) }
 
 func (v *Verdict) enter(next state) {
 	v.update(func(c *callback, now time.Time) {
