@@ -4,11 +4,9 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"fmt"
-	"strings"
-	"unicode/utf16"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/printable"
 	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
 
@@ -71,15 +69,5 @@ func editableJSON(value []byte) string {
 	if json.Indent(&indented, value, "", "  ") != nil {
 		return string(value)
 	}
-	var text strings.Builder
-	for _, r := range indented.String() {
-		if !invisible(r) {
-			text.WriteRune(r)
-			continue
-		}
-		for _, unit := range utf16.AppendRune(nil, r) {
-			fmt.Fprintf(&text, `\u%04x`, unit)
-		}
-	}
-	return text.String()
+	return string(printable.JSON(indented.Bytes()))
 }

@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/printable"
 )
 
 // Text is a key, name or value, which may hold any bytes. In JSON it is a string if it is valid
@@ -53,34 +52,14 @@ func (t *Text) UnmarshalJSON(b []byte) error {
 // Printable returns s if it is safe to show on one line of a terminal or a page, and otherwise s
 // quoted as in Go. That covers control characters, invisible characters, invalid UTF-8 and spaces
 // at either end. A text that begins with a quote is quoted too, so different texts look different.
-func Printable(s string) string {
-	ambiguous := strings.HasPrefix(s, `"`) || strings.TrimSpace(s) != s
-	if !utf8.ValidString(s) || strings.ContainsFunc(s, unprintable) || ambiguous {
-		return strconv.Quote(s)
-	}
-	return s
-}
+func Printable(s string) string { return printable.Quote(s) }
 
 func unprintable(r rune) bool { return !unicode.IsPrint(r) }
 
-// marshal is json.Marshal with escapes for all unprintable characters. The standard encoder passes
-// some that terminals act on, such as U+009B and the bidirectional controls.
+// marshal is json.Marshal with escapes for all unprintable characters.
 func marshal(v any) ([]byte, error) {
 	b, err := json.Marshal(v)
-	if err != nil {
-		return nil, err
-	}
-	out := make([]byte, 0, len(b)+1)
-	for _, r := range string(b) {
-		if !unprintable(r) {
-			out = utf8.AppendRune(out, r)
-			continue
-		}
-		for _, unit := range utf16.AppendRune(nil, r) {
-			out = fmt.Appendf(out, `\u%04x`, unit)
-		}
-	}
-	return out, nil
+	return printable.JSON(b), err
 }
 
 // Seconds is a duration that appears in JSON as a number of seconds.

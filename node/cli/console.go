@@ -9,10 +9,8 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strconv"
 	"strings"
 	"text/tabwriter"
-	"unicode/utf16"
 
 	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
@@ -132,18 +130,8 @@ func (s *stream) printJSON(v any, indent string) error {
 	if err := enc.Encode(v); err != nil {
 		return err
 	}
-	var b strings.Builder
-	for _, c := range buf.String() {
-		if c == '\n' || strconv.IsPrint(c) {
-			b.WriteRune(c)
-			continue
-		}
-		for _, unit := range utf16.AppendRune(nil, c) {
-			fmt.Fprintf(&b, `\u%04x`, unit)
-		}
-	}
-	s.raw(b.String())
-	return s.err
+	_, err := s.Write(printable.JSON(buf.Bytes()))
+	return err
 }
 
 // result prints v if --json is set, and otherwise calls plain.

@@ -2,8 +2,10 @@
 package printable
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -36,4 +38,20 @@ func Escape(s string) string {
 		b.WriteString(c)
 	}
 	return b.String()
+}
+
+// JSON replaces whatever is not printable in a JSON text with JSON's escapes, and keeps its line breaks.
+// Package json passes some characters that terminals act on, such as U+009B and the bidirectional controls.
+func JSON(text []byte) []byte {
+	escaped := make([]byte, 0, len(text)+1) // The caller may append a line break.
+	for _, r := range string(text) {
+		if r == '\n' || strconv.IsPrint(r) {
+			escaped = utf8.AppendRune(escaped, r)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, r) {
+			escaped = fmt.Appendf(escaped, `\u%04x`, unit)
+		}
+	}
+	return escaped
 }
