@@ -89,13 +89,13 @@ func TestMachine_Apply_InvalidClaims(t *testing.T) {
 		"NoNode":       {Term: 1, Lease: 1},
 		"LongNode":     {Node: string(make([]byte, MaxNode+1)), Term: 1, Lease: 1},
 		"NoLease":      {Node: "a", Term: 1},
-		"EndlessLease": {Node: "a", Term: 1, Lease: int64(MaxLease) + 1},
+		"EndlessLease": {Node: "a", Term: 1, Lease: int64(maxLease) + 1},
 		"NegativeWait": {Node: "a", Term: 1, Lease: 1, Waited: -1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newShard(t, Options{})
-			if a := s.entry(claimEntry(c)); !errors.Is(a.Err, ErrInvalid) || a.Claim != nil {
-				t.Errorf("%v: got %+v, want ErrInvalid", c, a)
+			if a := s.entry(claimEntry(c)); !errors.Is(a.Err, errInvalid) || a.Claim != nil {
+				t.Errorf("%v: got %+v, want errInvalid", c, a)
 			}
 			if c := s.m.Claim(); c != (Claim{}) {
 				t.Errorf("claim: got %+v, want none", c)

@@ -9,24 +9,24 @@ import (
 )
 
 // admit decides whether an entry may be applied. The entry is nil if it could not be decoded.
-// ErrInvalid rejects the entry, and every replica does the same. ErrVersion halts the machine,
+// errInvalid rejects the entry, and every replica does the same. errVersion halts the machine,
 // because other replicas may understand the entry. A batch's operations are examined only after its
 // stamp, because a rejected batch has no effect whatever it contains.
 func admit(e *fsmpb.Entry, max, current uint32) error {
 	if e == nil {
-		return fmt.Errorf("%w: cannot be decoded", ErrInvalid)
+		return fmt.Errorf("%w: cannot be decoded", errInvalid)
 	}
 	switch {
 	case e.Version > max:
-		return fmt.Errorf("%w: entry has version %d, this machine knows up to %d", ErrVersion, e.Version, max)
+		return fmt.Errorf("%w: entry has version %d, this machine knows up to %d", errVersion, e.Version, max)
 	case command.HasUnknown(e), command.HasUnknown(e.GetClaim()), command.HasUnknown(e.GetBatch()):
-		return fmt.Errorf("%w: entry holds something unknown", ErrVersion)
+		return fmt.Errorf("%w: entry holds something unknown", errVersion)
 	case e.Version == 0:
-		return fmt.Errorf("%w: entry has no version", ErrInvalid)
+		return fmt.Errorf("%w: entry has no version", errInvalid)
 	case e.Version > current:
-		return fmt.Errorf("%w: entry has version %d, the cluster %d", ErrInvalid, e.Version, current)
+		return fmt.Errorf("%w: entry has version %d, the cluster %d", errInvalid, e.Version, current)
 	case e.GetClaim() == nil && e.GetBatch() == nil:
-		return fmt.Errorf("%w: entry is neither claim nor batch", ErrInvalid)
+		return fmt.Errorf("%w: entry is neither claim nor batch", errInvalid)
 	}
 	return nil
 }
@@ -35,10 +35,10 @@ func admit(e *fsmpb.Entry, max, current uint32) error {
 func (o Options) checkSupported(b *fsmpb.Batch) error {
 	for i, op := range b.Ops {
 		if !o.supports(op) {
-			return fmt.Errorf("%w: operation %d is unknown or holds something unknown", ErrVersion, i)
+			return fmt.Errorf("%w: operation %d is unknown or holds something unknown", errVersion, i)
 		}
 		if r := op.GetRaise(); r != nil && r.Version > o.MaxVersion {
-			return fmt.Errorf("%w: cluster is raised to %d, this machine knows up to %d", ErrVersion, r.Version, o.MaxVersion)
+			return fmt.Errorf("%w: cluster is raised to %d, this machine knows up to %d", errVersion, r.Version, o.MaxVersion)
 		}
 	}
 	return nil
@@ -71,11 +71,11 @@ func claimRequest(c *fsmpb.Claim) (ClaimRequest, error) {
 		Replaces: Token(c.Replaces), Keep: c.Keep, Waited: time.Duration(c.Waited)}
 	switch {
 	case len(c.Node) == 0 || len(c.Node) > MaxNode:
-		return r, fmt.Errorf("%w: node of %d bytes", ErrInvalid, len(c.Node))
-	case r.Lease <= 0 || r.Lease > MaxLease:
-		return r, fmt.Errorf("%w: lease of %v", ErrInvalid, r.Lease)
+		return r, fmt.Errorf("%w: node of %d bytes", errInvalid, len(c.Node))
+	case r.Lease <= 0 || r.Lease > maxLease:
+		return r, fmt.Errorf("%w: lease of %v", errInvalid, r.Lease)
 	case r.Waited < 0:
-		return r, fmt.Errorf("%w: waited %v", ErrInvalid, r.Waited)
+		return r, fmt.Errorf("%w: waited %v", errInvalid, r.Waited)
 	}
 	return r, nil
 }

@@ -4,7 +4,7 @@
 // owner's stamp is valid at a time, that each operation is applied once, and that each exclusive
 // lock has one holder.
 //
-// This package implements package node. It stays compatible, but applications should use package
+// This package implements package node. Any release may change it. Applications use package
 // node, where node.Token and node.Revision are aliases of [Token] and [Revision].
 //
 // The machine is deterministic. It uses no clock, network or goroutine, and knows nothing of Raft.

@@ -49,7 +49,7 @@ func FuzzMachine_Apply(f *testing.F) {
 			data = encode(t, &e)
 		}
 		done, err := s.m.Apply([]Entry{{100, data}})
-		if err != nil && !errors.Is(err, ErrVersion) {
+		if err != nil && !errors.Is(err, errVersion) {
 			t.Fatalf("apply: %v", err)
 		}
 		if err == nil && len(done[0].Results) != len(e.GetBatch().GetOps()) && done[0].Err == nil {
@@ -72,8 +72,8 @@ func FuzzDecoder(f *testing.F) {
 		for err == nil {
 			_, _, err = d.record()
 		}
-		if err != io.EOF && !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrVersion) {
-			t.Fatalf("got %v, want an end, ErrCorrupt or ErrVersion", err)
+		if err != io.EOF && !errors.Is(err, ErrCorrupt) && !errors.Is(err, errVersion) {
+			t.Fatalf("got %v, want an end, ErrCorrupt or errVersion", err)
 		}
 		if d != nil && cap(d.buf) > maxFrame {
 			t.Fatalf("frame of %d bytes, want at most %d", cap(d.buf), maxFrame)
@@ -120,8 +120,8 @@ func FuzzMachine_Restore(f *testing.F) {
 		s := fuzzShard(t, db, n)
 		err = s.m.Restore(&b, nil)
 		checkMirror(t, s.m)
-		if err != nil && !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrVersion) {
-			t.Fatalf("restore: got %v, want success, ErrCorrupt or ErrVersion", err)
+		if err != nil && !errors.Is(err, ErrCorrupt) && !errors.Is(err, errVersion) {
+			t.Fatalf("restore: got %v, want success, ErrCorrupt or errVersion", err)
 		}
 		readAll(t, s.m)
 		if err == nil {

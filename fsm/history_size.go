@@ -20,7 +20,7 @@ func (e *edit) historySize() uint32 {
 
 // HistorySizes calls yield with the revision and the [Event.Size] of each retained change below a
 // revision, newest first, until yield returns false. It reads the storage in chunks without waiting
-// for Apply, and holds no lock while yield runs. It can return ErrClosed, ErrCorrupt or a storage
+// for Apply, and holds no lock while yield runs. It can return errClosed, ErrCorrupt or a storage
 // error.
 func (m *Machine) HistorySizes(below Revision, yield func(rev Revision, size uint32) bool) error {
 	for to := (historyPos{rev: below}); ; {

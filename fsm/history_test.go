@@ -115,8 +115,8 @@ func TestMachine_Changes(t *testing.T) {
 			t.Errorf("from %d: got %v, want ErrFuture", from, err)
 		}
 	}
-	if _, err := s.m.Changes(ChangesQuery{}); !errors.Is(err, ErrCompacted) {
-		t.Errorf("from 0: got %v, want ErrCompacted", err)
+	if _, err := s.m.Changes(ChangesQuery{}); !errors.Is(err, errCompacted) {
+		t.Errorf("from 0: got %v, want errCompacted", err)
 	}
 }
 

@@ -37,7 +37,7 @@ type KeptJob struct {
 }
 
 // Job returns the record of a job, which the caller owns. It reads the storage without waiting for
-// Apply and sees only whole entries. It can return ErrNotFound, ErrClosed, ErrCorrupt or a storage
+// Apply and sees only whole entries. It can return ErrNotFound, errClosed, ErrCorrupt or a storage
 // error.
 func (m *Machine) Job(name []byte) (Job, error) {
 	gen, err := m.keyspace.enter()
@@ -56,7 +56,7 @@ func (m *Machine) Job(name []byte) (Job, error) {
 // after, sorted by name and from one consistent view. It stops after limit jobs or once their
 // results reach size bytes; zero or less disables either bound. more reports whether jobs remain.
 //
-// Jobs blocks Apply while it runs. It can return ErrClosed, ErrCorrupt or a storage error.
+// Jobs blocks Apply while it runs. It can return errClosed, ErrCorrupt or a storage error.
 func (m *Machine) Jobs(prefix, after []byte, limit, size int) (jobs []JobState, more bool, err error) {
 	gen, err := m.keyspace.enter()
 	if err != nil {
@@ -95,14 +95,6 @@ func (st *state) jobState(j *job, result []byte) JobState {
 		x.Waiters = len(l.waiters)
 	}
 	return x
-}
-
-// Passed returns a lower bound on the time for which the shard has had an owner. It is the sum of
-// the PassTime operations in the log, and stops growing once the shard has a [Timeline].
-func (m *Machine) Passed() time.Duration {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	return m.state.passed
 }
 
 // KeptJobs returns up to limit completed jobs that have a Keep and whose Done is greater than

@@ -11,8 +11,8 @@ import (
 // timeline's ages are added to these values. The values therefore stop changing with the first mark,
 // so that no period counts twice.
 //
-// The behaviour of this file is frozen. Replicas still apply these operations from old logs and from
-// old owners, and must reach the same state and results as the replicas of earlier releases.
+// The behaviour of this file is frozen. Replicas still apply these operations from old logs, and
+// must reach the same state and results as the replicas of earlier releases.
 
 // ageRecords records the age of records with a TTL, for the next owner. The age is capped at the
 // TTL. A record may be rewritten with its value, so the work is bounded. To finish, repeat the

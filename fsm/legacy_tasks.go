@@ -7,14 +7,11 @@ import (
 	"github.com/oarlock/oarlock/fsm/internal/command"
 )
 
-// This file keeps tasks paused beside clients of release 0.5.0, which can outlast the rise to format 6.
+// This file keeps a task paused when a transaction without conditions overwrites its value, whose prefix
+// marks the pause. Only clients of release 0.5.0 changed tasks in that way.
 //
-// Package task marks a pause with a prefix of the task's value, so that an old worker cannot start the
-// task. An old client would overwrite that prefix. It changes tasks in transactions without conditions,
-// whereas newer clients always have a condition.
-//
-// The behaviour of this file is frozen, even once no such client runs. Old logs contain these
-// transactions, and every replica must apply them as the replicas of earlier releases did.
+// The behaviour of this file is frozen. Old logs contain these transactions, and every replica must reach
+// the same state from them.
 
 // These values are part of format 6, so they stay the same even if package task changes its records.
 const (

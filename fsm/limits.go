@@ -15,7 +15,6 @@ const (
 	MaxName      = 1024                 // bytes of a lock's name, at least 1
 	MaxValue     = 512 << 10            // bytes of a config value
 	MaxLockValue = 64 << 10             // bytes of the value that a lock's holder shows
-	MaxNames     = 64                   // further names of a Lock that takes several at once
 	MaxPermits   = 1 << 20              // permits of a semaphore, at least 1
 	MaxHold      = 366 * 24 * time.Hour // time limit of a grant; zero means none
 	MaxGrace     = 24 * time.Hour       // lock-delay after a holder died
@@ -23,12 +22,12 @@ const (
 	MaxPass      = time.Minute          // time that one PassTime adds
 	MaxNode      = 255                  // bytes of a node's id, at least 1
 	MaxRecordTTL = 366 * 24 * time.Hour // TTL of a config record; zero means no expiry
-	MaxDeleted   = 1024                 // records that one DeletePrefix removes
+	maxDeleted   = 1024                 // records that one DeletePrefix removes
 	MaxRefs      = 4096                 // records that one ExpireRecords or AgeRecords names
 	MaxTxnOps    = 128                  // conditions plus the longer branch of a Txn
 	MaxTxnBytes  = 1 << 20              // bytes of all keys and values of a Txn
 	MaxTTL       = 24 * time.Hour       // TTL of a session
-	MaxLease     = time.Hour            // lease of an owner
+	maxLease     = time.Hour            // lease of an owner
 	MaxIDs       = 1 << 16              // sessions that one operation names
 	MaxResults   = 1 << 16              // remembered, unacknowledged results of one session
 	maxFormer    = 256                  // sessions that one EndFormer ends

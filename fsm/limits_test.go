@@ -13,7 +13,6 @@ func TestLimits_MatchValidation(t *testing.T) {
 		"MaxName":      MaxName == command.MaxName,
 		"MaxValue":     MaxValue == command.MaxValue,
 		"MaxLockValue": MaxLockValue == command.MaxLockValue,
-		"MaxNames":     MaxNames == command.MaxNames,
 		"MaxPermits":   MaxPermits == command.MaxPermits,
 		"MaxHold":      MaxHold == command.MaxHold,
 		"MaxGrace":     MaxGrace == command.MaxGrace,

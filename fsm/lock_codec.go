@@ -32,7 +32,7 @@ func decodeClaimant(b []byte) (*claimant, []lockKey, error) {
 	c := &claimant{mode: mode, started: r.flag(), revoke: r.flag(), ticket: Token(r.uint()), token: Token(r.uint())}
 	c.maxHold, c.grace, c.value = r.duration(MaxHold), r.duration(MaxGrace), r.bytes(MaxLockValue)
 	n := r.uint()
-	badCount := n == 0 || n > 1+MaxNames
+	badCount := n == 0 || n > 1+command.MaxNames
 	badTicket := c.ticket == 0 || c.token != 0 && c.token < c.ticket
 	badWaiter := c.token == 0 && (c.started || c.revoke)
 	badMode := kind > fsmpb.Lock_JOB || mode > fsmpb.Lock_PERMIT || !command.ValidLockMode(kind, mode, int(n))

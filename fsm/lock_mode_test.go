@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/fsm/internal/command"
 )
 
 // token returns the token of a granted operation.
@@ -222,7 +223,7 @@ func TestMachine_Lock_InvalidCombinations(t *testing.T) {
 		f(op.GetLock())
 		return op
 	}
-	names := make([][]byte, MaxNames+1)
+	names := make([][]byte, command.MaxNames+1)
 	for i := range names {
 		names[i] = fmt.Append(nil, i)
 	}

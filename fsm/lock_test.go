@@ -195,9 +195,6 @@ func TestMachine_Apply_Guards(t *testing.T) {
 		{fsmpb.Guard_KIND_UNSPECIFIED, "", a, fsmpb.Result_INVALID},
 	} {
 		op := guarded(putOp("k", "v"), c.kind, c.name, c.token)
-		if c.want != fsmpb.Result_INVALID && s.m.Current(op.Guards[0]) != (c.want == fsmpb.Result_OK) {
-			t.Errorf("current %v: want %v", op.Guards[0], c.want)
-		}
 		s.want(c.want, op)
 	}
 	both := guarded(guarded(putOp("k", "v"), fsmpb.Guard_LOCK, "x", tok), fsmpb.Guard_SESSION, "", a+100)

@@ -23,9 +23,6 @@ type Options struct {
 	// FirstVersion is the format version of a shard that starts empty. Zero means 1. Existing state
 	// keeps its version.
 	FirstVersion uint32
-	// Era is the token era of a shard that starts empty, from 0 to MaxEra. Existing state keeps its
-	// era.
-	Era uint64
 	// Wanted, if set, reports whether a caller waits for the results of the entry with that
 	// attempt. Applied carries results only for such entries. Otherwise a replica that is catching
 	// up would retain the results of many entries, and the values they read. Wanted must not block.
@@ -73,13 +70,13 @@ type Machine struct {
 	state       *state
 	uncommitted *applyBatch // changes of state that are not in the storage yet, or nil
 	lastEdits   int         // number of edits in the last write
-	stopped     error       // ErrHalted or ErrFailed, with the reason
+	stopped     error       // errHalted or ErrFailed, with the reason
 }
 
 // Open loads the state of a shard's replica from db, or starts with an empty state. It also removes
 // the leftovers of an interrupted Restore. db must stay open until after Close.
 //
-// If the state was raised beyond MaxVersion, Open changes nothing and returns ErrVersion. It can
+// If the state was raised beyond MaxVersion, Open changes nothing and returns errVersion. It can
 // also return ErrCorrupt or a storage error.
 func Open(db *pebble.DB, shard, replica uint64, o Options) (*Machine, error) {
 	o.MaxVersion, o.Recent = cmp.Or(o.MaxVersion, Version), cmp.Or(o.Recent, defaultRecent)
@@ -89,11 +86,8 @@ func Open(db *pebble.DB, shard, replica uint64, o Options) (*Machine, error) {
 	if o.sweepStep == 0 {
 		o.sweepStep, o.compactStep = sweepStep, compactStep
 	}
-	if o.Era > MaxEra {
-		return nil, fmt.Errorf("open state machine: era %d is beyond %d: %w", o.Era, uint64(MaxEra), ErrInvalid)
-	}
 	if o.FirstVersion > o.MaxVersion {
-		return nil, fmt.Errorf("open state machine: %w: first version is %d, this machine knows up to %d", ErrVersion, o.FirstVersion, o.MaxVersion)
+		return nil, fmt.Errorf("open state machine: %w: first version is %d, this machine knows up to %d", errVersion, o.FirstVersion, o.MaxVersion)
 	}
 	m := &Machine{db: db, shard: shard, replica: replica, options: o}
 	m.decoders.New = func() any { return new(command.Decoder) }
@@ -108,7 +102,7 @@ func (m *Machine) open() error {
 	if err != nil {
 		return err
 	}
-	if err := initialise(m.db, gen, counters{version: max(1, m.options.FirstVersion), tokens: FirstToken(m.options.Era), oldest: 1}); err != nil {
+	if err := initialise(m.db, gen, counters{version: max(1, m.options.FirstVersion), oldest: 1}); err != nil {
 		return err
 	}
 	st, applied, err := load(m.db, gen, m.options.MaxVersion)
@@ -134,9 +128,9 @@ const applyBytes = 32 << 20
 // writes and may defer them; see [Options.Lag]. An entry that is malformed or not allowed changes
 // nothing, and its Applied says why. Entries at or below the applied index are skipped.
 //
-// If the machine does not understand an entry, Apply returns ErrVersion, and that entry is the last
+// If the machine does not understand an entry, Apply returns errVersion, and that entry is the last
 // Applied. All earlier entries were applied, no part of that entry was, and later calls return
-// ErrHalted. The other errors are ErrHalted, ErrFailed and ErrClosed, which come with no Applied.
+// errHalted. The other errors are errHalted, ErrFailed and errClosed, which come with no Applied.
 func (m *Machine) Apply(es []Entry) ([]Applied, error) {
 	gen, err := m.keyspace.enter()
 	if err != nil {
@@ -166,10 +160,10 @@ func (m *Machine) Apply(es []Entry) ([]Applied, error) {
 		n, err := m.applySome(gen, es, cmds, jobs, &done)
 		es, cmds = es[n:], cmds[n:]
 		switch {
-		case err != nil && !errors.Is(err, ErrVersion):
+		case err != nil && !errors.Is(err, errVersion):
 			return nil, m.fail(err)
 		case err != nil:
-			m.stopped = fmt.Errorf("%w: %w", ErrHalted, err)
+			m.stopped = fmt.Errorf("%w: %w", errHalted, err)
 			return done, err
 		case len(es) == 0:
 			return done, nil
@@ -188,7 +182,7 @@ func (m *Machine) applySome(gen generationPrefix, es []Entry, cmds []*fsmpb.Entr
 	ab.jobResults = jobs
 	n, err = ab.applyEntries(es, cmds, done)
 	ab.jobResults, ab.out = nil, nil
-	if err != nil && !errors.Is(err, ErrVersion) {
+	if err != nil && !errors.Is(err, errVersion) {
 		return n, err
 	}
 	if err == nil && n == len(es) && ab.mayDefer() {
@@ -217,8 +211,8 @@ func (m *Machine) fail(err error) error {
 	return m.stopped
 }
 
-// Err returns nil while the machine can apply entries. Afterwards it returns ErrHalted, ErrFailed
-// or ErrClosed, with the reason.
+// Err returns nil while the machine can apply entries. Afterwards it returns errHalted, ErrFailed
+// or errClosed, with the reason.
 func (m *Machine) Err() error {
 	if _, err := m.keyspace.enter(); err != nil {
 		return err

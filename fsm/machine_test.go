@@ -15,22 +15,6 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// A new shard issues tokens in the given era. An existing shard keeps its own era.
-func TestOpen_Era(t *testing.T) {
-	s := newShard(t, Options{Era: 2})
-	s.claim("a", 1)
-	if s.stamp != FirstToken(2)+1 {
-		t.Errorf("first token: got %d, want %d", s.stamp, FirstToken(2)+1)
-	}
-	m, err := Open(s.db, 7, 3, Options{Era: 9})
-	if err != nil || m.Claim() != s.m.Claim() {
-		t.Errorf("opened again: got %+v, %v; want %+v", m.Claim(), err, s.m.Claim())
-	}
-	if _, err := Open(s.db, 7, 4, Options{Era: MaxEra + 1}); !errors.Is(err, ErrInvalid) {
-		t.Errorf("era beyond the last: got %v, want ErrInvalid", err)
-	}
-}
-
 // State that this package cannot have written is rejected, and never partly loaded.
 func TestOpen_Corrupt(t *testing.T) {
 	for name, spoil := range map[string]func(db *pebble.DB, sp generationPrefix) error{
@@ -238,8 +222,8 @@ func TestMachine_Close(t *testing.T) {
 		"Restore": func() error { return s.m.Restore(newSlowReader(nil), nil) },
 		"Err":     s.m.Err,
 	} {
-		if err := call(); !errors.Is(err, ErrClosed) {
-			t.Errorf("%s: got %v, want ErrClosed", name, err)
+		if err := call(); !errors.Is(err, errClosed) {
+			t.Errorf("%s: got %v, want errClosed", name, err)
 		}
 	}
 	if s.m.Claim().Node != "a" || s.m.Applied() != 2 {

@@ -24,7 +24,7 @@ type Timed struct {
 
 // Get returns the record of key. The caller owns the record, whose Key may alias key. Get reads the
 // storage, or a cache that every write invalidates, without waiting for Apply, and sees only whole
-// entries. It can return ErrNotFound, ErrClosed, ErrCorrupt or a storage error.
+// entries. It can return ErrNotFound, errClosed, ErrCorrupt or a storage error.
 func (m *Machine) Get(key []byte) (Record, error) {
 	gen, err := m.keyspace.enter()
 	if err != nil {
@@ -56,7 +56,7 @@ func (m *Machine) ValueLength(key []byte) int {
 // Expiring calls yield for the records that have a TTL, in key order, until yield returns false. It
 // reads the storage in chunks without waiting for Apply, so it sees every unchanged record but may
 // miss concurrent changes. No lock is held while yield runs. An error comes last, without a record,
-// and is ErrClosed, ErrCorrupt or a storage error.
+// and is errClosed, ErrCorrupt or a storage error.
 func (m *Machine) Expiring(yield func(Timed, error) bool) {
 	for after := []byte(nil); ; {
 		xs, err := m.expiringAfter(after)

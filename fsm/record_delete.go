@@ -58,7 +58,7 @@ func (ab *applyBatch) rowsToDelete(prefix []byte) ([]*row, bool, error) {
 	return f.recs, f.more, err
 }
 
-// A deletePage collects the records that one DeletePrefix removes. It holds at most MaxDeleted
+// A deletePage collects the records that one DeletePrefix removes. It holds at most maxDeleted
 // records, and only a single record may exceed MaxDeletedBytes.
 type deletePage struct {
 	recs []*row
@@ -69,7 +69,7 @@ type deletePage struct {
 // add appends rec unless the page is full, and reports whether it did.
 func (f *deletePage) add(rec *row) bool {
 	f.size += rec.size()
-	f.more = len(f.recs) == MaxDeleted || len(f.recs) > 0 && f.size > MaxDeletedBytes
+	f.more = len(f.recs) == maxDeleted || len(f.recs) > 0 && f.size > MaxDeletedBytes
 	if !f.more {
 		f.recs = append(f.recs, rec)
 	}

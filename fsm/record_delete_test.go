@@ -48,14 +48,14 @@ func TestMachine_DeletePrefix(t *testing.T) {
 	}
 }
 
-// One DeletePrefix removes at most the first MaxDeleted records, whether they existed before or
+// One DeletePrefix removes at most the first maxDeleted records, whether they existed before or
 // were written in the same entry. The next DeletePrefix continues from there.
 func TestMachine_DeletePrefix_Most(t *testing.T) {
-	for _, over := range []int{-1, 0, 1, MaxDeleted + 7} {
+	for _, over := range []int{-1, 0, 1, maxDeleted + 7} {
 		for _, atOnce := range []bool{false, true} {
 			s := owned(t)
 			var ops []*fsmpb.Op
-			for i := range MaxDeleted + over {
+			for i := range maxDeleted + over {
 				ops = append(ops, putOp(fmt.Sprintf("p/%05d", i), "v"))
 			}
 			if !atOnce {
@@ -64,12 +64,12 @@ func TestMachine_DeletePrefix_Most(t *testing.T) {
 			}
 			results := s.do(append(ops, prefixOp("p/"))...)
 			res := results[len(results)-1]
-			want := min(MaxDeleted, MaxDeleted+over)
+			want := min(maxDeleted, maxDeleted+over)
 			if int(res.Deleted) != want || res.More != (over > 0) {
 				t.Errorf("%d over: got %d, more %v; want %d", over, res.Deleted, res.More, want)
 			}
 			if page, err := s.m.List(ListQuery{}); err != nil || len(page.Records) != max(over, 0) ||
-				over > 0 && string(page.Records[0].Key) != fmt.Sprintf("p/%05d", MaxDeleted) {
+				over > 0 && string(page.Records[0].Key) != fmt.Sprintf("p/%05d", maxDeleted) {
 				t.Errorf("%d over: left %d records, %v; want the last %d", over, len(page.Records), err, over)
 			}
 			for i := 0; res.More; i++ {
@@ -179,7 +179,7 @@ func TestMachine_Compact(t *testing.T) {
 			t.Errorf("compact to %d: got oldest %d, opened again %d; want %d", c.to, s.m.Oldest(), again.Oldest(), c.oldest)
 		}
 		var compacted *CompactedError
-		if _, err := s.m.Changes(ChangesQuery{From: c.oldest - 1}); !errors.Is(err, ErrCompacted) || !errors.As(err, &compacted) || compacted.Oldest != c.oldest {
+		if _, err := s.m.Changes(ChangesQuery{From: c.oldest - 1}); !errors.Is(err, errCompacted) || !errors.As(err, &compacted) || compacted.Oldest != c.oldest {
 			t.Errorf("changes from %d: got %v, want *CompactedError of %d", c.oldest-1, err, c.oldest)
 		}
 		page, err := s.m.Changes(ChangesQuery{From: c.oldest})

@@ -39,7 +39,7 @@ type RecordPage struct {
 // caches the changed keys, so the next page reads only newer changes. The cache takes up to 32 MiB,
 // or as much as the latest listing needs.
 //
-// List can return a *CompactedError, ErrFuture, ErrClosed, ErrCorrupt or a storage error.
+// List can return a *CompactedError, ErrFuture, errClosed, ErrCorrupt or a storage error.
 func (m *Machine) List(q ListQuery) (page RecordPage, err error) {
 	err = m.withRangeView(&q, func(v view) error {
 		if q.At == 0 {
@@ -56,7 +56,7 @@ func (m *Machine) List(q ListQuery) (page RecordPage, err error) {
 
 // GetAt returns the record of key as of a revision, or the current record if at is zero. The caller
 // owns the record. GetAt reads the storage without waiting for Apply. It returns ErrNotFound if the
-// key had no record then, and can also return a *CompactedError, ErrFuture, ErrClosed, ErrCorrupt
+// key had no record then, and can also return a *CompactedError, ErrFuture, errClosed, ErrCorrupt
 // or a storage error.
 func (m *Machine) GetAt(key []byte, at Revision) (rec Record, err error) {
 	err = m.withCurrentView(func(v view) error {

@@ -110,7 +110,7 @@ func (p *past) checkRecords(m *Machine) {
 		case at > now:
 			want = ErrFuture
 		case at < m.Oldest()-1:
-			want = ErrCompacted
+			want = errCompacted
 		}
 		for range 3 {
 			q := p.query(at)
@@ -244,7 +244,7 @@ func TestMachine_List_PagesOfOneRevision(t *testing.T) {
 			var got []Record
 			for q := (ListQuery{At: at, Limit: 1 + int(seed%2), Reverse: reverse}); ; {
 				page, err := p.m.List(q)
-				if errors.Is(err, ErrCompacted) {
+				if errors.Is(err, errCompacted) {
 					got = want // the generator has compacted that revision
 					break
 				}

@@ -60,8 +60,8 @@ func TestMachine_Compact_InSteps(t *testing.T) {
 		if got := len(stored(t, s.db, s.m.keyspace.gen, kindHistory, kindHistory)); got != left || s.m.NeedsSweep() != (left > 0) {
 			t.Fatalf("got %d stored changes, needs sweep %v, want %d", got, s.m.NeedsSweep(), left)
 		}
-		if _, err := s.m.Changes(ChangesQuery{From: n}); !errors.Is(err, ErrCompacted) {
-			t.Fatalf("changes: got %v, want ErrCompacted", err)
+		if _, err := s.m.Changes(ChangesQuery{From: n}); !errors.Is(err, errCompacted) {
+			t.Fatalf("changes: got %v, want errCompacted", err)
 		}
 	}
 	if diff := cmp.Diff(want, values(t, s.m, 0, "", 0)); diff != "" {

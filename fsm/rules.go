@@ -5,23 +5,20 @@ import (
 	"time"
 )
 
-// EraBits is the number of low bits of a token that count within an era. The 11 bits above them are
+// eraBits is the number of low bits of a token that count within an era. The 11 bits above them are
 // the era, which a restore or a forced repair raises; the top bit stays clear, so a token fits a
 // signed 64-bit column.
-const EraBits = 52
-
-// MaxEra is the largest era.
-const MaxEra = 1<<(63-EraBits) - 1
+const eraBits = 52
 
 // A Token is a fencing token, which always strictly increases within a shard. The tokens of claims,
 // sessions and grants come from one counter, so any two can be compared. Zero means no token.
 type Token uint64
 
-// FirstToken is the token before the first one of an era: the counter's value in a new shard.
-func FirstToken(era uint64) Token { return Token(era << EraBits) }
+// FirstToken is the token before the first one of an era.
+func FirstToken(era uint64) Token { return Token(era << eraBits) }
 
 // Era is the era in which the token was minted.
-func (t Token) Era() uint64 { return uint64(t) >> EraBits }
+func (t Token) Era() uint64 { return uint64(t) >> eraBits }
 
 // A Revision counts the changes to a shard's config records. All changes of one operation share a
 // revision. Zero precedes the first change.

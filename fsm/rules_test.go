@@ -180,13 +180,13 @@ func TestRules_Allocations(t *testing.T) {
 
 // An era fits the 11 bits above the counter, and a token of any era fits a signed column.
 func TestToken_Era(t *testing.T) {
-	for _, era := range []uint64{0, 1, MaxEra} {
+	for _, era := range []uint64{0, 1, 1<<(63-eraBits) - 1} {
 		tok := FirstToken(era) + 1
 		if tok.Era() != era || int64(tok) < 0 {
 			t.Errorf("token %d of era %d: got era %d", tok, era, tok.Era())
 		}
 	}
-	if FirstToken(1) <= FirstToken(0)+1<<EraBits-1 {
+	if FirstToken(1) <= FirstToken(0)+1<<eraBits-1 {
 		t.Error("an era's tokens overlap the next one's")
 	}
 }

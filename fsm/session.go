@@ -115,7 +115,7 @@ func (ab *applyBatch) removeSessions(ended []*session, expired bool, unheard []u
 			ab.releaseResult(r)
 		}
 		ab.delete(ab.gen.idKey(ab.key[:0], kindSession, uint64(s.id)))
-		ab.emit(Event{Kind: SessionEnded, Session: s.id, Expired: expired})
+		ab.emit(Event{Kind: SessionEnded, Session: s.id})
 	}
 	rev := ab.deleteEphemeral(ended)
 	ab.state.removeSessions(ended)

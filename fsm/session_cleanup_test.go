@@ -93,7 +93,7 @@ func TestMachine_EndSessions_InSteps(t *testing.T) {
 	checkHistory(t, s.m)
 }
 
-// At format 1 a session ends in one step, as in release 0.1.0, and Sweep is refused.
+// At format 1 a session ends in one step, and Sweep is refused.
 func TestMachine_EndSessions_Format1(t *testing.T) {
 	s := newShard(t, Options{sweepStep: 1, compactStep: 2})
 	s.claim("a", 1)

@@ -27,7 +27,7 @@ type Importer struct {
 func NewImporter(db *pebble.DB, shard, replica uint64, start Summary) (*Importer, error) {
 	overflows := start.Token > math.MaxInt64 || start.Revision > math.MaxInt64
 	if start.Version == 0 || overflows || start.Passed < 0 {
-		return nil, fmt.Errorf("import shard %d: %w: %+v", shard, ErrInvalid, start)
+		return nil, fmt.Errorf("import shard %d: %w: %+v", shard, errInvalid, start)
 	}
 	im := &Importer{db: db, gen: newGenerationPrefix(shard, replica, 1), batch: db.NewBatch(), start: start}
 	c := counters{version: start.Version, tokens: start.Token, revision: start.Revision, oldest: start.Revision + 1}
@@ -59,7 +59,7 @@ func (im *Importer) Job(x ExportedJob) error {
 func (im *Importer) Record(rec Record) error {
 	orphaned := rec.Session != 0 && im.sessions[rec.Session] == 0
 	if orphaned || rec.Create == 0 || rec.Create > im.start.Revision {
-		return fmt.Errorf("import record %q: %w: session %d, created at revision %d", rec.Key, ErrInvalid, rec.Session, rec.Create)
+		return fmt.Errorf("import record %q: %w: session %d, created at revision %d", rec.Key, errInvalid, rec.Session, rec.Create)
 	}
 	rec.Mod = im.start.Revision
 	if rec.Session != 0 {

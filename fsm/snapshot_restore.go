@@ -17,7 +17,7 @@ const restoreBatch = 1 << 20
 // read and checked. If Restore fails or the process dies, the state is either the complete old one
 // or the complete new one. Reads continue and see the old state until the switch.
 //
-// Restore can return ErrVersion, ErrCorrupt, ErrStopped, ErrHalted, ErrFailed, ErrClosed, or an
+// Restore can return errVersion, ErrCorrupt, errStopped, errHalted, ErrFailed, errClosed, or an
 // error from r or the storage. All of these leave the old state in place.
 func (m *Machine) Restore(r io.Reader, stop <-chan struct{}) error {
 	if err := m.restore(r, stop); err != nil {
@@ -61,7 +61,7 @@ func (m *Machine) stage(gen generationPrefix, r io.Reader, stop <-chan struct{})
 	defer func() { w.batch.Close() }()
 	for {
 		if stopped(stop) {
-			return nil, 0, ErrStopped
+			return nil, 0, errStopped
 		}
 		suffix, value, err := d.record()
 		if err == io.EOF {
@@ -104,7 +104,7 @@ func (m *Machine) installState(gen generationPrefix, st *state, applied uint64) 
 	m.keyspace.mu.Lock()
 	if m.keyspace.closed {
 		m.keyspace.mu.Unlock()
-		return ErrClosed
+		return errClosed
 	}
 	m.keyspace.gen = gen
 	m.listCache.all = nil // no reader is in the keyspace

@@ -102,7 +102,7 @@ type snapshotDecoder struct {
 	hash    *xxhash.Digest
 }
 
-// newSnapshotDecoder reads the header. A format version above max is ErrVersion.
+// newSnapshotDecoder reads the header. A format version above max is errVersion.
 func newSnapshotDecoder(r io.Reader, max uint32) (*snapshotDecoder, error) {
 	h := make([]byte, headerLen)
 	if err := readFull(r, h); err != nil {
@@ -117,7 +117,7 @@ func newSnapshotDecoder(r io.Reader, max uint32) (*snapshotDecoder, error) {
 	case d.version == 0:
 		return nil, fmt.Errorf("%w: snapshot without a version", ErrCorrupt)
 	case d.version > max:
-		return nil, fmt.Errorf("%w: snapshot has version %d, this machine knows up to %d", ErrVersion, d.version, max)
+		return nil, fmt.Errorf("%w: snapshot has version %d, this machine knows up to %d", errVersion, d.version, max)
 	}
 	return d, nil
 }

@@ -23,7 +23,8 @@ func newSlowReader(b []byte) io.Reader {
 
 // furnished returns a shard with one of everything, and some bulk data.
 func furnished(t testing.TB) *shard {
-	s := newShard(t, Options{Era: 3})
+	s := newShard(t, Options{})
+	s.m.state.counters.tokens = FirstToken(3)
 	s.claim("node-1", 4)
 	a, b := s.session("a"), s.session("b")
 	op := lockOp(a, 1, "held")
@@ -112,7 +113,7 @@ func TestMachine_Restore_Broken(t *testing.T) {
 	}
 	closed := make(chan struct{})
 	close(closed)
-	check("stopped", bytes.NewReader(good), closed, ErrStopped)
+	check("stopped", bytes.NewReader(good), closed, errStopped)
 	broken := errors.New("cable cut")
 	check("unreadable", io.MultiReader(bytes.NewReader(good[:len(good)-9]), iotest.ErrReader(broken)), nil, broken)
 	if err := s.m.Restore(bytes.NewReader(good), nil); err != nil || hash(t, s.m) != hash(t, small.m) {
@@ -130,8 +131,8 @@ func TestSnapshot_Save_Fails(t *testing.T) {
 	defer snap.Close()
 	closed := make(chan struct{})
 	close(closed)
-	if err := snap.Save(io.Discard, closed); !errors.Is(err, ErrStopped) {
-		t.Errorf("stopped: got %v, want ErrStopped", err)
+	if err := snap.Save(io.Discard, closed); !errors.Is(err, errStopped) {
+		t.Errorf("stopped: got %v, want errStopped", err)
 	}
 	r, w := io.Pipe()
 	full := errors.New("disk full")
@@ -219,7 +220,8 @@ func TestMachine_Restore_Crash(t *testing.T) {
 
 // goldenShard builds what the golden snapshot holds: every kind of record, with every field in use.
 func goldenShard(t testing.TB) *shard {
-	s := newShard(t, Options{Era: 5})
+	s := newShard(t, Options{})
+	s.m.state.counters.tokens = FirstToken(5)
 	s.claim("node-1", 4)
 	s.do(openOp("a", 2, 5e9), openOp("b", 1, 9e9))
 	a, b := s.m.state.sessionsByAge.list[0].id, s.m.state.sessionsByAge.list[1].id

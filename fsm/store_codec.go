@@ -156,7 +156,7 @@ func appendClaim(b []byte, c Claim) []byte {
 func decodeClaim(b []byte) (Claim, error) {
 	r := newReader(b)
 	c := Claim{Token: Token(r.uint()), Node: string(r.bytes(MaxNode)), Incarnation: r.uint(), Term: r.uint()}
-	c.Lease, c.Released = r.duration(MaxLease), r.flag()
+	c.Lease, c.Released = r.duration(maxLease), r.flag()
 	return c, r.finish("claim")
 }
 

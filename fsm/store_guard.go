@@ -17,7 +17,7 @@ func (g *keyspaceGuard) enter() (generationPrefix, error) {
 	g.mu.RLock()
 	if g.closed {
 		g.mu.RUnlock()
-		return generationPrefix{}, ErrClosed
+		return generationPrefix{}, errClosed
 	}
 	return g.gen, nil
 }

@@ -16,7 +16,7 @@ func load(r pebble.Reader, gen generationPrefix, maxVersion uint32) (*state, uin
 		return nil, 0, err
 	}
 	if c.version > maxVersion {
-		return nil, 0, fmt.Errorf("%w: state has version %d, this machine knows up to %d", ErrVersion, c.version, maxVersion)
+		return nil, 0, fmt.Errorf("%w: state has version %d, this machine knows up to %d", errVersion, c.version, maxVersion)
 	}
 	applied, err := readApplied(r, gen)
 	if err != nil {

@@ -114,7 +114,7 @@ func (m *Machine) Lags() bool {
 }
 
 // Flush writes the deferred changes to the storage without syncing. Any goroutine may call it. It
-// waits for a running Apply. Errors: ErrFailed, ErrClosed.
+// waits for a running Apply. Errors: ErrFailed, errClosed.
 func (m *Machine) Flush() error {
 	if _, err := m.keyspace.enter(); err != nil {
 		return err

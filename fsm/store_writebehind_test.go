@@ -110,7 +110,6 @@ func TestMachine_Lag_Ends(t *testing.T) {
 		"Sync":    (*Machine).Sync,
 		"Hash":    func(m *Machine) error { _, err := m.Hash(); return err },
 		"Prepare": func(m *Machine) error { stream(t, m); return nil },
-		"Refound": func(m *Machine) error { return m.Refound(1, m.Applied()) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, id := lagging(t, 1<<20)

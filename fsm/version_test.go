@@ -145,16 +145,16 @@ func TestVersion_UnknownEntryHalts(t *testing.T) {
 				{4, encode(t, batchEntry(1, putOp("k", "after")))},
 			}
 			done, err := s.m.Apply(es)
-			if !errors.Is(err, ErrVersion) || len(done) != 2 || !errors.Is(done[1].Err, ErrVersion) || done[1].Results != nil {
-				t.Fatalf("apply: got %+v, %v; want the first applied, the second refused with ErrVersion", done, err)
+			if !errors.Is(err, errVersion) || len(done) != 2 || !errors.Is(done[1].Err, errVersion) || done[1].Results != nil {
+				t.Fatalf("apply: got %+v, %v; want the first applied, the second refused with errVersion", done, err)
 			}
 			for range 2 {
-				if _, err := s.m.Apply(es); !errors.Is(err, ErrHalted) {
-					t.Errorf("apply again: got %v, want ErrHalted", err)
+				if _, err := s.m.Apply(es); !errors.Is(err, errHalted) {
+					t.Errorf("apply again: got %v, want errHalted", err)
 				}
 			}
-			if err := s.m.Err(); !errors.Is(err, ErrHalted) || !errors.Is(err, ErrVersion) {
-				t.Errorf("state: got %v, want ErrHalted for ErrVersion", err)
+			if err := s.m.Err(); !errors.Is(err, errHalted) || !errors.Is(err, errVersion) {
+				t.Errorf("state: got %v, want errHalted for errVersion", err)
 			}
 			if rec, err := s.m.Get([]byte("k")); string(rec.Value) != "before" || err != nil || s.m.Applied() != 2 {
 				t.Errorf("k: got %q at %d, %v; want before at 2", rec.Value, s.m.Applied(), err)
@@ -212,8 +212,8 @@ func TestMachine_Apply_Malformed(t *testing.T) {
 	} {
 		s.index++
 		done, err := s.m.Apply([]Entry{{s.index, data}})
-		if err != nil || len(done) != 1 || !errors.Is(done[0].Err, ErrInvalid) {
-			t.Errorf("%s: got %+v, %v; want ErrInvalid", name, done, err)
+		if err != nil || len(done) != 1 || !errors.Is(done[0].Err, errInvalid) {
+			t.Errorf("%s: got %+v, %v; want errInvalid", name, done, err)
 		}
 	}
 	if hash(t, s.m) != before || s.m.Applied() != s.index {
@@ -274,11 +274,11 @@ func TestVersion_OldMachineRefusesRaisedState(t *testing.T) {
 	if a := s.entry(e); a.Err != nil {
 		t.Errorf("entry of version 2: %v", a.Err)
 	}
-	if _, err := old.Apply([]Entry{{s.index, encode(t, batchEntry(s.stamp, raiseOp(2)))}}); !errors.Is(err, ErrVersion) {
-		t.Errorf("old machine at the raise: got %v, want ErrVersion", err)
+	if _, err := old.Apply([]Entry{{s.index, encode(t, batchEntry(s.stamp, raiseOp(2)))}}); !errors.Is(err, errVersion) {
+		t.Errorf("old machine at the raise: got %v, want errVersion", err)
 	}
-	if _, err := Open(s.db, 7, 3, firstOnly()); !errors.Is(err, ErrVersion) {
-		t.Errorf("old machine on raised state: got %v, want ErrVersion", err)
+	if _, err := Open(s.db, 7, 3, firstOnly()); !errors.Is(err, errVersion) {
+		t.Errorf("old machine on raised state: got %v, want errVersion", err)
 	}
 	if m, err := Open(s.db, 7, 3, second()); err != nil || m.Version() != 2 {
 		t.Errorf("new machine on raised state: %v", err)
@@ -292,8 +292,8 @@ func TestMachine_Apply_VersionNotRaised(t *testing.T) {
 	s.claim("a", 1)
 	e := batchEntry(s.stamp, putOp("k", "v"))
 	e.Version = 2
-	if a := s.entry(e); !errors.Is(a.Err, ErrInvalid) {
-		t.Errorf("got %v, want ErrInvalid", a.Err)
+	if a := s.entry(e); !errors.Is(a.Err, errInvalid) {
+		t.Errorf("got %v, want errInvalid", a.Err)
 	}
 }
 
@@ -319,8 +319,8 @@ func TestVersion_SnapshotAcrossVersions(t *testing.T) {
 	}
 	newer.do(raiseOp(2))
 	before := hash(t, older.m)
-	if err := older.m.Restore(bytes.NewReader(stream(t, newer.m)), nil); !errors.Is(err, ErrVersion) {
-		t.Errorf("version 2 on an older machine: got %v, want ErrVersion", err)
+	if err := older.m.Restore(bytes.NewReader(stream(t, newer.m)), nil); !errors.Is(err, errVersion) {
+		t.Errorf("version 2 on an older machine: got %v, want errVersion", err)
 	}
 	if hash(t, older.m) != before || older.m.Err() != nil {
 		t.Errorf("the refused snapshot left a trace: %v", older.m.Err())

@@ -2,7 +2,7 @@
 // their results. It is generated from command.proto, which documents each field, and holds no
 // logic.
 //
-// This package implements package node. It stays compatible, but applications should use package
+// This package implements package node. Any release may change it. Applications use package
 // node.
 package fsmpb
 

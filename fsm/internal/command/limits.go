@@ -2,14 +2,14 @@ package command
 
 import "time"
 
-// The limits that Validate checks. Package fsm exports and documents the same values, and a test
-// there compares both sets.
+// The limits that Validate checks. Package fsm exports and documents those that its callers need, and
+// a test there compares both sets.
 const (
 	MaxKey       = 1024
 	MaxName      = 1024
 	MaxValue     = 512 << 10
 	MaxLockValue = 64 << 10
-	MaxNames     = 64
+	MaxNames     = 64 // further names of a Lock that takes several at once
 	MaxPermits   = 1 << 20
 	MaxHold      = 366 * 24 * time.Hour
 	MaxGrace     = 24 * time.Hour
