@@ -18,7 +18,7 @@ func TestRecord_AdvisoryFields(t *testing.T) {
 
 func wantAdvisory(t *testing.T, field func(*versionedRecord) *bool) {
 	var kept, dropped bool
-	for size := range MaxRecord {
+	for size := range maxRecord {
 		rec := fullRecord()
 		for i := range 2 {
 			rec.Tags[fmt.Sprint(i)] = strings.Repeat("x", (size+i)/2)

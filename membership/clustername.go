@@ -52,8 +52,7 @@ const (
 	joinsUnnamedBit = 0x10
 )
 
-// encodeSecurity returns nothing for a plaintext node without a name, whose record is then that of
-// release 0.1.0.
+// encodeSecurity returns nothing for a plaintext node without a name.
 func encodeSecurity(p secure.Phase, tag clusterNameTag) []byte {
 	flags := byte(p) & phaseMask
 	if tag.joinsUnnamed {
@@ -116,7 +115,7 @@ func (n clusterName) parseRefusal(text string) error {
 func (t *table) clusterName() clusterName { return t.name }
 
 // validateExchange refuses a full exchange that lists other nodes, of which this node accepts none.
-// Such a peer must not learn the members from the answer: release 0.1.0 would join them.
+// Such a peer must not learn the members from the answer.
 func (t *table) validateExchange(records [][]byte) (err error) {
 	self := t.selfRecord()
 	for _, record := range records {
@@ -155,7 +154,7 @@ func (t *table) onRefusedLocked(addr string, err error) {
 
 // Stats are counters of refused gossip since Open.
 type Stats struct {
-	Malformed             uint64 // malformed, oversized or undecryptable packets and streams
+	Malformed             uint64 // malformed or oversized packets and streams
 	ClusterNameMismatches uint64 // exchanges and records that either side refused by name
 }
 

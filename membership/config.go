@@ -13,12 +13,11 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// Defaults and limits. In a small cluster, a dead node is detected after about 3 seconds: half a
+// Defaults. In a small cluster, a dead node is detected after about 3 seconds: half a
 // second until it is probed, half a second for the probe, and two seconds of suspicion.
 const (
 	defaultProbeInterval = 500 * time.Millisecond
 	defaultProbeTimeout  = 250 * time.Millisecond
-	minSecret            = 16 // bytes
 )
 
 // A Config sets up a Membership. Self and Transport are required.
@@ -51,16 +50,6 @@ type Config struct {
 	ClusterName string
 	// JoinUnnamed makes a named node and all unnamed nodes accept each other.
 	JoinUnnamed bool
-	// Secret encrypts and authenticates all gossip; at least 16 bytes. Nil means neither. It does
-	// not stop replayed packets. A Transport from package secure does, and is the better choice.
-	Secret []byte
-	// OldSecrets are accepted but not used for sending. To replace a secret, do three rolling
-	// restarts:
-	//
-	//  1. Add the new secret to OldSecrets.
-	//  2. Make it the Secret, and put the old one in OldSecrets.
-	//  3. Remove the old one.
-	OldSecrets [][]byte
 	// Logger receives messages for operators. Most of memberlist's own messages are logged at Debug
 	// and Trace. Nil discards everything.
 	Logger hclog.Logger
@@ -106,24 +95,13 @@ func (c *Config) validate() error {
 	if err := checkText(c.ClusterName); err != nil {
 		bad("ClusterName: %w", err)
 	}
-	if c.Secret == nil && len(c.OldSecrets) > 0 {
-		bad("OldSecrets: %d given without a Secret", len(c.OldSecrets))
-	}
-	if c.Secret != nil && len(c.Secret) < minSecret {
-		bad("Secret: %d bytes, at least %d are required", len(c.Secret), minSecret)
-	}
-	for i, s := range c.OldSecrets {
-		if len(s) < minSecret {
-			bad("OldSecrets[%d]: %d bytes, at least %d are required", i, len(s), minSecret)
-		}
-	}
 	if c.ProbeInterval < 0 || c.ProbeTimeout < 0 || c.ProbeTimeout >= c.ProbeInterval {
 		bad("ProbeTimeout: %v must be positive and below ProbeInterval %v", c.ProbeTimeout, c.ProbeInterval)
 	}
 	if len(errs) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %w", ErrInvalid, errors.Join(errs...))
+	return fmt.Errorf("%w: %w", errInvalid, errors.Join(errs...))
 }
 
 // withDefaults fills in what was left zero.

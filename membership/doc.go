@@ -2,7 +2,7 @@
 // be down. It wraps the gossip library memberlist, and runs over a transport.Transport that it
 // shares with the rest of the node.
 //
-// This package implements package node. It stays compatible, but applications should use package
+// This package implements package node. Any release may change it. Applications use package
 // node, where node.MemberState is an alias of [State].
 //
 // # Gossip decides nothing

@@ -4,11 +4,11 @@ import "errors"
 
 // The errors of this package.
 var (
-	// ErrInvalid reports an invalid configuration or record change. The text names the field and
+	// errInvalid reports an invalid configuration or record change. The text names the field and
 	// the value.
-	ErrInvalid = errors.New("membership: invalid")
-	// ErrTooLarge says that a node's own record does not fit into MaxRecord bytes.
-	ErrTooLarge = errors.New("membership: record too large")
+	errInvalid = errors.New("membership: invalid")
+	// errTooLarge says that a node's own record does not fit into maxRecord bytes.
+	errTooLarge = errors.New("membership: record too large")
 	// ErrClosed says that the Membership was closed or has left.
 	ErrClosed = errors.New("membership: closed")
 

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// The gossip record is written and read as release 0.1.0 wrote it. Never change the golden bytes.
+// The gossip record is the same in every release. Never change the golden bytes.
 func TestGolden_Record(t *testing.T) {
 	const id, cluster = "aaaaaaaa-aaaa-4aaa-8aaa-aaaaaaaaaaaa", "11111111-1111-4111-8111-111111111111"
 	for _, c := range []struct {

@@ -39,11 +39,7 @@ type gossip struct {
 // openGossip starts memberlist. It does not wait for other nodes. If ownTimers is false, memberlist runs
 // on its own timers, and none of its unexported parts is used.
 func openGossip(c Config, t *table, out *logWriter, ownTimers bool) (*gossip, error) {
-	keys, err := newKeyring(c)
-	if err != nil {
-		return nil, fmt.Errorf("membership: derive keys: %w", err)
-	}
-	gt := newGossipTransport(c.Transport, c.Self.ID, t, keys, c.Slack)
+	gt := newGossipTransport(c.Transport, c.Self.ID, t, c.Slack)
 	if c.Observer {
 		return &gossip{transport: gt}, nil
 	}
@@ -55,13 +51,14 @@ func openGossip(c Config, t *table, out *logWriter, ownTimers bool) (*gossip, er
 	conf.ProbeInterval, conf.ProbeTimeout = c.ProbeInterval, c.ProbeTimeout
 	conf.SuspicionMaxTimeoutMult = 3 // an unconfirmed suspicion lasts 3 x 2 s instead of 2 s
 	conf.RetransmitMult = 6
-	conf.UDPBufferSize = maxPacket - recipientLen - keyringOverhead - secure.PacketOverhead
+	conf.UDPBufferSize = maxPacket - recipientLen - secure.PacketOverhead
 	conf.PushPullInterval = syncInterval
 	conf.GossipInterval = gossipInterval
 	conf.TCPTimeout = streamTimeout
 	conf.EnableCompression = false
 	conf.Delegate, conf.Events, conf.Alive, conf.Ping = d, eventDelegate{t, &gt.live}, d, pingDelegate{t, c.OnPing}
 	conf.Logger = log.New(out, "", 0)
+	var err error
 	if ownTimers {
 		err = g.createWithoutTimers(conf)
 	} else {

@@ -46,7 +46,7 @@ func withGossipTransport(t *testing.T, f func(t *testing.T, w *gossipTransport, 
 		if err != nil {
 			t.Fatal(err)
 		}
-		w := newGossipTransport(own, testID(1), fakeAddressBook{}, nil, Config{}.withDefaults().Slack)
+		w := newGossipTransport(own, testID(1), fakeAddressBook{}, Config{}.withDefaults().Slack)
 		f(t, w, peer)
 		w.stop()
 		_, _ = own.Close(), peer.Close()
@@ -228,7 +228,7 @@ func TestMembership_Sockets(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer func() { _ = tcp.Close() }()
-		c := Config{Self: record(i, tcp.Addr()), Transport: tcp, Secret: []byte("a secret for the sockets")}
+		c := Config{Self: record(i, tcp.Addr()), Transport: tcp}
 		if i > 1 {
 			c.Join = []string{all[0].Self().Addr}
 		}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -68,7 +69,6 @@ type gossipTransport struct {
 	slack      func() time.Duration // see Config.Slack
 	id         [16]byte
 	table      addressBook
-	keys       keyring
 	packets    chan *memberlist.Packet
 	streams    chan net.Conn
 	live       liveCount
@@ -98,11 +98,10 @@ type addressBook interface {
 }
 
 // newGossipTransport starts to read from t. The caller must call stop, which leaves t open.
-func newGossipTransport(t transport.Transport, id string, table addressBook, keys keyring, slack func() time.Duration) *gossipTransport {
+func newGossipTransport(t transport.Transport, id string, table addressBook, slack func() time.Duration) *gossipTransport {
 	gt := &gossipTransport{
 		base:       t,
 		table:      table,
-		keys:       keys,
 		slack:      slack,
 		packets:    make(chan *memberlist.Packet),
 		streams:    make(chan net.Conn),
@@ -136,11 +135,8 @@ func (gt *gossipTransport) packetLoop() {
 			if len(p.Data) < recipientLen || !gt.isRecipient([recipientLen]byte(p.Data)) {
 				continue
 			}
-			b, err := gt.keys.openPacket(p.Data[recipientLen:])
-			if err == nil {
-				err = validatePacket(b)
-			}
-			if err != nil {
+			b := p.Data[recipientLen:]
+			if err := validatePacket(b); err != nil {
 				gt.table.onRefused(p.From, err)
 				continue
 			}
@@ -211,7 +207,7 @@ func (gt *gossipTransport) WriteToAddress(b []byte, a memberlist.Address) (time.
 	gt.notePacket(b)
 	if addr, err := gt.resolve(a); err == nil && gt.ctx.Err() == nil {
 		to := gt.table.recipient(a.Name)
-		_ = gt.base.WriteTo(gt.keys.sealPacket(to[:], b), addr)
+		_ = gt.base.WriteTo(slices.Concat(to[:], b), addr)
 	}
 	return time.Now(), nil
 }

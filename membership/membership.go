@@ -46,7 +46,7 @@ type Membership struct {
 }
 
 // Open starts gossiping and looking for other nodes. It does not wait for them or for name lookups.
-// It returns ErrInvalid with all problems in c, or ErrTooLarge if the record exceeds MaxRecord. The
+// It returns errInvalid with all problems in c, or errTooLarge if the record exceeds maxRecord. The
 // caller must call Close before closing the transport.
 func Open(c Config) (*Membership, error) {
 	return open(c, !hasUntestedMemberlist(Dependencies()))
@@ -70,8 +70,6 @@ func open(c Config, ownTimers bool) (*Membership, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Drop the secrets, because printing a Membership would reveal them.
-	c.Secret, c.OldSecrets = nil, nil
 	m := &Membership{config: c, table: t, gossip: g, logWriter: out, log: c.Logger, done: make(chan struct{}), seedsTried: make(chan struct{}), repeat: make(chan struct{}, 1), recheck: make(chan struct{}, 1), updateSem: make(chan struct{}, 1), lookups: pendingLookups{byHost: map[string]*hostLookup{}}}
 	ctx, cancel := context.WithCancel(context.Background())
 	m.startDiscovery(ctx)
@@ -97,7 +95,7 @@ func open(c Config, ownTimers bool) (*Membership, error) {
 }
 
 // Update applies f to this node's record and gossips the result at once, without waiting for an
-// answer. ID, Incarnation and Nonce cannot change. After ErrTooLarge, ErrInvalid or ErrClosed,
+// answer. ID, Incarnation and Nonce cannot change. After errTooLarge, errInvalid or ErrClosed,
 // nothing has changed. Calls are serialised, and f must not call the Membership.
 func (m *Membership) Update(f func(*Record)) error {
 	m.updateSem <- struct{}{}
@@ -110,7 +108,7 @@ func (m *Membership) Update(f func(*Record)) error {
 	f(&next.Record)
 	next.Tags = maps.Clone(next.Tags)
 	if next.ID != old.ID || next.Incarnation != old.Incarnation || next.Nonce != old.Nonce {
-		return fmt.Errorf("%w: ID, Incarnation and Nonce are fixed", ErrInvalid)
+		return fmt.Errorf("%w: ID, Incarnation and Nonce are fixed", errInvalid)
 	}
 	if movesReplicas(old, next.Record) {
 		signal(m.repeat)

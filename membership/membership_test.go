@@ -86,11 +86,11 @@ func TestMembership_Update(t *testing.T) {
 	t.Run("LimitOf512Bytes", func(t *testing.T) {
 		withCluster(t, func(t *testing.T, w *testCluster) {
 			s := w.start(record(1, addrOf(1)), nil)
-			for _, size := range []int{MaxRecord - 1, MaxRecord, MaxRecord + 1} {
+			for _, size := range []int{maxRecord - 1, maxRecord, maxRecord + 1} {
 				before := s.Self()
 				r := padded(t, record(1, addrOf(1)), size)
 				err := s.Update(func(x *Record) { *x = r })
-				if fits := size <= MaxRecord; fits != (err == nil) || !fits && !errors.Is(err, ErrTooLarge) {
+				if fits := size <= maxRecord; fits != (err == nil) || !fits && !errors.Is(err, errTooLarge) {
 					t.Errorf("update to %d bytes: got %v", size, err)
 				}
 				want := r
@@ -101,8 +101,8 @@ func TestMembership_Update(t *testing.T) {
 					t.Errorf("after %d bytes (-want +got):\n%s", size, diff)
 				}
 			}
-			if _, err := Open(Config{Self: padded(t, record(2, addrOf(2)), MaxRecord+1), Transport: s.end}); !errors.Is(err, ErrTooLarge) {
-				t.Errorf("open with %d bytes: got %v, want ErrTooLarge", MaxRecord+1, err)
+			if _, err := Open(Config{Self: padded(t, record(2, addrOf(2)), maxRecord+1), Transport: s.end}); !errors.Is(err, errTooLarge) {
+				t.Errorf("open with %d bytes: got %v, want errTooLarge", maxRecord+1, err)
 			}
 		})
 	})
@@ -110,7 +110,7 @@ func TestMembership_Update(t *testing.T) {
 	t.Run("FullRecordTravels", func(t *testing.T) {
 		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(3)
-			full := padded(t, sites[1].Self(), MaxRecord)
+			full := padded(t, sites[1].Self(), maxRecord)
 			if err := sites[1].Update(func(r *Record) { *r = full }); err != nil {
 				t.Fatal(err)
 			}
@@ -135,8 +135,8 @@ func TestMembership_Update(t *testing.T) {
 				"nonce":       func(r *Record) { r.Nonce++ },
 				"addr":        func(r *Record) { r.Addr = "nowhere" },
 			} {
-				if err := s.Update(f); !errors.Is(err, ErrInvalid) {
-					t.Errorf("change of %s: got %v, want ErrInvalid", name, err)
+				if err := s.Update(f); !errors.Is(err, errInvalid) {
+					t.Errorf("change of %s: got %v, want errInvalid", name, err)
 				}
 			}
 			if diff := cmp.Diff(before, s.Self()); diff != "" {
@@ -307,14 +307,13 @@ func TestOpen_Invalid(t *testing.T) {
 	_, err := Open(Config{
 		Self:          Record{ID: "x", Addr: "here", Founder: -1},
 		Join:          []string{"host-without-port"},
-		OldSecrets:    [][]byte{[]byte("short")},
 		ProbeInterval: time.Second,
 		ProbeTimeout:  time.Second,
 	})
-	if !errors.Is(err, ErrInvalid) {
-		t.Fatalf("got %v, want ErrInvalid", err)
+	if !errors.Is(err, errInvalid) {
+		t.Fatalf("got %v, want errInvalid", err)
 	}
-	for _, want := range []string{"ID:", "Addr:", "Founder:", "Transport:", "Join:", "OldSecrets:", "OldSecrets[0]:", "ProbeTimeout:"} {
+	for _, want := range []string{"ID:", "Addr:", "Founder:", "Transport:", "Join:", "ProbeTimeout:"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is not mentioned in %v", want, err)
 		}
@@ -339,7 +338,7 @@ func padded(t *testing.T, r Record, size int) Record {
 			continue
 		}
 		r.Name += strings.Repeat("n", missing)
-		if size > MaxRecord {
+		if size > maxRecord {
 			return r // encode would refuse it
 		}
 	}

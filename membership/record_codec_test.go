@@ -129,14 +129,14 @@ func FuzzRecord_Decode(f *testing.F) {
 	}
 	f.Add(b)
 	f.Add([]byte{})
-	f.Add(bytes.Repeat([]byte{0xff}, MaxRecord+1))
+	f.Add(bytes.Repeat([]byte{0xff}, maxRecord+1))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c, err := decodeRecord(b)
 		if err != nil {
 			return
 		}
 		again, err := encodeRecord(c)
-		if errors.Is(err, ErrTooLarge) {
+		if errors.Is(err, errTooLarge) {
 			return // an input without a phase is two bytes shorter
 		}
 		if err != nil {
@@ -172,7 +172,7 @@ func TestRecord_Advice(t *testing.T) {
 			t.Fatalf("%d bytes without advice: %v", len(without), err)
 		}
 		got, err := decodeRecord(b)
-		if fits := len(without)+6 <= MaxRecord; err != nil || fits != (got.Unfit == 5 && got.HasProblems) {
+		if fits := len(without)+6 <= maxRecord; err != nil || fits != (got.Unfit == 5 && got.HasProblems) {
 			t.Fatalf("%d bytes without advice: got %d, %v, %v", len(without), got.Unfit, got.HasProblems, err)
 		}
 	}

@@ -15,54 +15,51 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// Maximum-size records never produce a datagram above the Ethernet MTU, with or without encryption.
+// Maximum-size records never produce a datagram above the Ethernet MTU.
 // Even if only 576 bytes pass, all members get each other's complete and newest record, and none is
 // marked failed, because larger data travels by stream. User broadcasts carry nothing.
 //
 // See https://github.com/prometheus/alertmanager/issues/1412.
 func TestGossip_DatagramsFit(t *testing.T) {
 	for _, mtu := range []int{1400, 576} {
-		for _, secret := range [][]byte{nil, []byte("a secret of some length")} {
-			t.Run(fmt.Sprintf("mtu %d, secret %v", mtu, secret != nil), func(t *testing.T) {
-				withCluster(t, func(t *testing.T, w *testCluster) {
-					var largest, lost atomic.Int64
-					var sites []*testNode
-					for i := 1; i <= 6; i++ {
-						sites = append(sites, w.start(largeRecord(t, i, 1+5*i), []string{addrOf(1)}, func(c *Config) {
-							c.Secret = secret
-							c.Transport = narrow{c.Transport.(*memnet.Endpoint), mtu, &largest, &lost}
-						}))
+		t.Run(fmt.Sprintf("mtu %d", mtu), func(t *testing.T) {
+			withCluster(t, func(t *testing.T, w *testCluster) {
+				var largest, lost atomic.Int64
+				var sites []*testNode
+				for i := 1; i <= 6; i++ {
+					sites = append(sites, w.start(largeRecord(t, i, 1+5*i), []string{addrOf(1)}, func(c *Config) {
+						c.Transport = narrow{c.Transport.(*memnet.Endpoint), mtu, &largest, &lost}
+					}))
+				}
+				w.until(time.Minute, "all see each other", func() bool { return converged(sites) })
+				for _, s := range sites {
+					if err := s.Update(func(r *Record) { r.Tags["k0"] = strings.Repeat("w", len(r.Tags["k0"])) }); err != nil {
+						t.Fatal(err)
 					}
-					w.until(time.Minute, "all see each other", func() bool { return converged(sites) })
+				}
+				w.until(time.Minute, "all see the changes", func() bool {
 					for _, s := range sites {
-						if err := s.Update(func(r *Record) { r.Tags["k0"] = strings.Repeat("w", len(r.Tags["k0"])) }); err != nil {
-							t.Fatal(err)
-						}
-					}
-					w.until(time.Minute, "all see the changes", func() bool {
-						for _, s := range sites {
-							for _, other := range sites {
-								if m, _ := s.Member(other.Self().ID); m.State != Alive || !cmp.Equal(m.Record, other.Self()) {
-									return false
-								}
+						for _, other := range sites {
+							if m, _ := s.Member(other.Self().ID); m.State != Alive || !cmp.Equal(m.Record, other.Self()) {
+								return false
 							}
 						}
-						return true
-					})
-					if got := largest.Load(); got > 1400 {
-						t.Errorf("a datagram of %d bytes, want at most 1400", got)
 					}
-					if narrow := mtu < 1400; narrow != (lost.Load() > 0) {
-						t.Errorf("%d datagrams were too large for %d bytes", lost.Load(), mtu)
-					}
-					for _, s := range sites {
-						if b := (delegate{s.table}).GetBroadcasts(0, maxPacket); len(b) > 0 {
-							t.Errorf("%d user broadcasts", len(b))
-						}
-					}
+					return true
 				})
+				if got := largest.Load(); got > 1400 {
+					t.Errorf("a datagram of %d bytes, want at most 1400", got)
+				}
+				if narrow := mtu < 1400; narrow != (lost.Load() > 0) {
+					t.Errorf("%d datagrams were too large for %d bytes", lost.Load(), mtu)
+				}
+				for _, s := range sites {
+					if b := (delegate{s.table}).GetBroadcasts(0, maxPacket); len(b) > 0 {
+						t.Errorf("%d user broadcasts", len(b))
+					}
+				}
 			})
-		}
+		})
 	}
 }
 
@@ -98,7 +95,7 @@ func TestGossip_ExchangeIsBounded(t *testing.T) {
 		}
 		want = min(want, maxLeaveRecords)
 		state := (delegate{from}).LocalState(true)
-		if limit := maxLeaveRecords * (2 + MaxRecord); len(state) > limit {
+		if limit := maxLeaveRecords * (2 + maxRecord); len(state) > limit {
 			t.Errorf("%d members: %d bytes, want at most %d", n, len(state), limit)
 		}
 		(delegate{to}).MergeRemoteState(state, true)

@@ -30,7 +30,7 @@ func largeRecord(t *testing.T, i, n int) Record {
 		}
 		r = next
 	}
-	if b, err := encodeRecord(versionedRecord{Record: r, revision: 1}); err != nil || len(b) < MaxRecord-MaxRecord/2 {
+	if b, err := encodeRecord(versionedRecord{Record: r, revision: 1}); err != nil || len(b) < maxRecord-maxRecord/2 {
 		t.Fatalf("a record of %d bytes, %v", len(b), err)
 	}
 	return r

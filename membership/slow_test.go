@@ -16,7 +16,7 @@ func withSlowCluster(t *testing.T, f func(t *testing.T, w *testCluster, nodes []
 		t.Run(roundTrip.String(), func(t *testing.T) {
 			withCluster(t, func(t *testing.T, w *testCluster) {
 				nodes := w.startAll(8, func(c *Config) {
-					c.Secret, c.Slack = []byte("0123456789abcdef0123456789abcdef"), func() time.Duration { return 3 * time.Second }
+					c.Slack = func() time.Duration { return 3 * time.Second }
 				})
 				for i := range nodes {
 					for k := range i {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"time"
 )
 
@@ -21,7 +22,7 @@ type stream struct {
 
 // Write sends one whole message, which is how memberlist writes.
 func (s *stream) Write(b []byte) (int, error) {
-	out := s.transport.keys.sealStream(s.recipient, b)
+	out := slices.Concat(s.recipient, b)
 	s.recipient = nil
 	if _, err := s.Conn.Write(out); err != nil {
 		return 0, err
@@ -76,10 +77,6 @@ func (s *stream) readMessage(r io.Reader) (streamMessage, error) {
 		if !s.transport.isRecipient(to) {
 			return streamMessage{}, errWrongRecipient
 		}
-	}
-	r, err := s.transport.keys.openStream(r)
-	if err != nil {
-		return streamMessage{}, err
 	}
 	return readStreamMessage(r)
 }

@@ -22,7 +22,6 @@ const (
 	msgDead         = 5
 	msgPushPull     = 6
 	msgCompound     = 7
-	msgEncrypted    = 10
 	msgNack         = 11
 	msgChecksum     = 12
 	msgError        = 13
@@ -32,7 +31,7 @@ const (
 const stateDead = 2
 
 const (
-	maxFieldBytes      = 2 * MaxRecord  // of one string
+	maxFieldBytes      = 2 * maxRecord  // of one string
 	maxExchangeMembers = 2 * maxMembers // members in a full exchange, which also lists dead ones
 	maxUserState       = 64 << 10       // bytes of leave records in a full exchange
 )

@@ -1,7 +1,7 @@
 // Package memberpb holds the encoding of the record that each node gossips about itself. It is
 // generated from record.proto; package membership checks what it decodes.
 //
-// This package implements package node. It stays compatible, but applications should use package
+// This package implements package node. Any release may change it. Applications use package
 // node.
 package memberpb
 

@@ -83,10 +83,9 @@ func TestTypes_PrintNoSecret(t *testing.T) {
 		Certificates: []tls.Certificate{{PrivateKey: ed25519.NewKeyFromSeed(secret[:32])}},
 		RootCAs:      x509.NewCertPool(), ClientCAs: x509.NewCertPool(),
 	}
-	certificates, nodeTLS := secure.Certificates{Server: own, Client: own}, node.TLSConfig{Server: own, Client: own}
+	certificates, nodeTLS := secure.Certificates{Server: own, Client: own, ServerName: "*"}, node.TLSConfig{Server: own, Client: own}
 	security := secure.Config{Secret: secret, OldSecrets: old, Certificates: &certificates}
-	gossip := membership.Config{Secret: secret, OldSecrets: old}
-	for _, v := range []any{security, &security, certificates, &certificates, gossip, &gossip} {
+	for _, v := range []any{security, &security, certificates, &certificates} {
 		wantHidden(t, secret, all, v)
 	}
 	options := nodetest.Options{Secret: secret}
@@ -111,8 +110,7 @@ func TestTypes_PrintNoSecret(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		gossip.Self, gossip.Transport = membership.Record{ID: n.ID(), Addr: n.Addr()}, secured
-		members, err := membership.Open(gossip)
+		members, err := membership.Open(membership.Config{Self: membership.Record{ID: n.ID(), Addr: n.Addr()}, Transport: secured})
 		if err != nil {
 			t.Fatal(err)
 		}
