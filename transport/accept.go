@@ -52,7 +52,7 @@ func (t *TCP) sleep(d time.Duration) {
 // admit reads the header of a connection in the background. If too many others have yet to send
 // theirs, one of those is closed, so that silent connections do not keep the cluster's own out.
 func (t *TCP) admit(raw net.Conn) {
-	if t.conns.len() >= t.config.MaxConnections {
+	if t.conns.len() >= t.config.maxConnections {
 		t.refuse(raw, errTooMany)
 		raw.Close()
 		return
@@ -85,12 +85,9 @@ func (t *TCP) admit(raw net.Conn) {
 	})
 }
 
-// readHeader secures an accepted connection and reads which protocol it speaks.
+// readHeader reads which protocol an accepted connection speaks.
 func (t *TCP) readHeader(c *trackedConn) (Proto, error) {
-	if err := c.SetDeadline(time.Now().Add(t.config.HeaderTimeout)); err != nil {
-		return 0, err
-	}
-	if err := c.secure(t.config.Wrap, true); err != nil {
+	if err := c.SetDeadline(time.Now().Add(t.config.headerTimeout)); err != nil {
 		return 0, err
 	}
 	var head [headerSize]byte

@@ -119,7 +119,7 @@ func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0
 // closed to make room.
 func TestTCP_Accept_BesideSilentOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, err := Config{Bind: "127.0.0.1:0", HeaderTimeout: time.Hour}.withDefaults()
+		c, err := Config{Bind: "127.0.0.1:0", headerTimeout: time.Hour}.withDefaults()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -183,11 +183,11 @@ func TestTCP_Close_DuringRest(t *testing.T) {
 
 // All problems of a Config are reported together, each with its field.
 func TestConfig_WithDefaults_AllFaults(t *testing.T) {
-	_, err := Listen(Config{Bind: "nowhere", Advertise: "host:http", HeaderTimeout: -1})
+	_, err := Listen(Config{Bind: "nowhere", Advertise: "host:http"})
 	if !errors.Is(err, ErrInvalid) {
 		t.Fatalf("got %v, want ErrInvalid", err)
 	}
-	for _, field := range []string{"Bind", "Advertise", "HeaderTimeout"} {
+	for _, field := range []string{"Bind", "Advertise"} {
 		if !strings.Contains(err.Error(), field) {
 			t.Errorf("%q does not name %s", err, field)
 		}

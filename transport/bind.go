@@ -10,9 +10,9 @@ import (
 // bindTries limits the attempts to bind port 0 when the chosen TCP port is in use for UDP.
 const bindTries = 32
 
-// KeepAlive returns settings that detect the dead peer of an idle connection within half a minute.
+// keepAlive returns settings that detect the dead peer of an idle connection within half a minute.
 // This is a last resort: except for HTTP, the higher protocols have their own heartbeats.
-func KeepAlive() net.KeepAliveConfig {
+func keepAlive() net.KeepAliveConfig {
 	return net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}
 }
 
@@ -35,7 +35,7 @@ func bind(addr string) (net.Listener, *net.UDPConn, error) {
 }
 
 func bindBoth(host, addr string) (net.Listener, *net.UDPConn, error) {
-	lc := net.ListenConfig{KeepAliveConfig: KeepAlive()}
+	lc := net.ListenConfig{KeepAliveConfig: keepAlive()}
 	l, err := lc.Listen(context.Background(), "tcp", addr)
 	if err != nil {
 		return nil, nil, err

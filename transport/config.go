@@ -11,12 +11,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// DefaultHeaderTimeout is how long an accepted connection may take to name its protocol, including
-// any TLS handshake.
-const DefaultHeaderTimeout = 5 * time.Second
+// headerTimeout is how long an accepted connection may take to name its protocol.
+const headerTimeout = 5 * time.Second
 
-// DefaultMaxConnections leaves room for the largest cluster: a member opens about five connections
-// to each member that it talks to, and accepts as many.
+// DefaultMaxConnections is the number of open connections, dialled or accepted, at which further incoming
+// ones are refused. It leaves room for the largest cluster: a member opens about five connections to each
+// member that it talks to, and accepts as many.
 const DefaultMaxConnections = 1 << 15
 
 // Config configures the socket transport.
@@ -27,18 +27,12 @@ type Config struct {
 	// Advertise is the host:port at which peers reach this transport. Port 0 stands for the bound
 	// port. Empty means the bound address, which peers cannot use if it is all addresses.
 	Advertise string
-	// Wrap secures a dialled (server is false) or accepted (server is true) connection before the
-	// transport uses it. Wrap may perform a handshake, for which a deadline is already set. Closing
-	// the result must close c. Nil means plaintext.
-	Wrap func(c net.Conn, server bool) (net.Conn, error)
 	// Logger records refused connections and listener failures. Nil disables logging.
 	Logger hclog.Logger
-	// HeaderTimeout is how long an accepted connection may take to name its protocol. Zero means
-	// DefaultHeaderTimeout. A negative value is invalid.
-	HeaderTimeout time.Duration
-	// MaxConnections is the number of open connections, dialled or accepted, at which further
-	// incoming ones are refused. Zero means DefaultMaxConnections; negative is refused.
-	MaxConnections int
+
+	// These fields replace the defaults in tests.
+	headerTimeout  time.Duration
+	maxConnections int
 }
 
 // withDefaults returns c with its zero values filled in, and an error that lists every problem.
@@ -57,14 +51,8 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Advertise != "" {
 		check("Advertise", c.Advertise)
 	}
-	if c.HeaderTimeout < 0 {
-		errs = append(errs, fmt.Errorf("%w: HeaderTimeout %v: give 0 or more", ErrInvalid, c.HeaderTimeout))
-	}
-	c.HeaderTimeout = cmp.Or(c.HeaderTimeout, DefaultHeaderTimeout)
-	if c.MaxConnections < 0 {
-		errs = append(errs, fmt.Errorf("%w: MaxConnections %d: give 0 or more", ErrInvalid, c.MaxConnections))
-	}
-	c.MaxConnections = cmp.Or(c.MaxConnections, DefaultMaxConnections)
+	c.headerTimeout = cmp.Or(c.headerTimeout, headerTimeout)
+	c.maxConnections = cmp.Or(c.maxConnections, DefaultMaxConnections)
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
 	}

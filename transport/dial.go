@@ -5,12 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"time"
 )
 
-// Dial connects to addr, secures the connection with Config.Wrap, and writes the header that names
-// protocol p. It blocks until that is done, ctx ends (the error wraps ctx's error), the peer
-// refuses, or t is closed (net.ErrClosed). The caller must close the connection.
+// Dial connects to addr, and writes the header that names protocol p. It blocks until that is done, ctx
+// ends (the error wraps ctx's error), the peer refuses, or t is closed (net.ErrClosed). The caller must
+// close the connection.
 //
 // Success means that the header was sent, not that the peer has read it. A peer that does not
 // accept p closes the connection. If addr has a host name and the name server is slow or
@@ -40,16 +39,11 @@ func (t *TCP) dial(ctx context.Context, p Proto, addr string) (net.Conn, error) 
 	if err != nil {
 		return nil, err
 	}
-	// ctx also bounds the handshake and the header: when it ends, a past deadline unblocks them.
-	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
-	err = c.secure(t.config.Wrap, false)
-	if err == nil && p != TLS {
-		_, err = c.Write(appendHeader(nil, p))
+	if p == TLS {
+		return c, nil
 	}
-	if !stop() && err == nil {
-		err = ctx.Err() // the past deadline may be set at any moment, so the connection is unusable
-	}
-	if err != nil {
+	// The header fits into the empty buffer of a new socket, so the write does not block.
+	if _, err := c.Write(appendHeader(nil, p)); err != nil {
 		c.Close()
 		return nil, err
 	}
@@ -59,7 +53,7 @@ func (t *TCP) dial(ctx context.Context, p Proto, addr string) (net.Conn, error) 
 // connect connects to addr. It first tries the name's last known address if the name server is
 // failing, or is so slow that most dials would time out.
 func (t *TCP) connect(ctx context.Context, addr string) (net.Conn, error) {
-	d := net.Dialer{KeepAliveConfig: KeepAlive()}
+	d := net.Dialer{KeepAliveConfig: keepAlive()}
 	if to, ok := t.udp.dns.fallbackAddr(t.ctx, addr); ok {
 		if c, err := d.DialContext(ctx, "tcp", to.String()); err == nil {
 			return c, nil

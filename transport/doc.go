@@ -1,7 +1,7 @@
 // Package transport moves bytes between the processes of a cluster. It knows nothing about Raft or
 // gossip.
 //
-// This package implements package node. It stays compatible, but applications should use package
+// This package implements package node. Any release may change it. Applications use package
 // node.
 //
 // One address carries all traffic: a TCP port and the UDP port with the same number. Each TCP

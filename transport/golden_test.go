@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The golden bytes in this file were written by release 0.1.0. Never change them: a cluster that
+// The golden bytes in this file are the same in every release. Never change them: a cluster that
 // is being upgraded still has nodes that send and expect them.
 
 func TestGolden_ConnectionHeader(t *testing.T) {
@@ -15,7 +15,7 @@ func TestGolden_ConnectionHeader(t *testing.T) {
 		RPC:      "6f61724c0102",
 		Gossip:   "6f61724c0103",
 		Snapshot: "6f61724c0104",
-		HTTP:     "6f61724c0105", // added after release 0.4.0
+		HTTP:     "6f61724c0105",
 	} {
 		if got := hex.EncodeToString(appendHeader(nil, p)); got != golden {
 			t.Errorf("%v: wrote %s, want %s", p, got, golden)

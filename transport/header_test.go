@@ -22,9 +22,9 @@ func FuzzParseHeader(f *testing.F) {
 	})
 }
 
-// Beyond MaxConnections incoming connections are closed, until there is room again.
+// Beyond the limit, incoming connections are closed, until there is room again.
 func TestTCP_MaxConnections(t *testing.T) {
-	server, err := Listen(Config{Bind: "127.0.0.1:0", MaxConnections: 1})
+	server, err := Listen(Config{Bind: "127.0.0.1:0", maxConnections: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,12 +3,7 @@ package transport_test
 import (
 	"bytes"
 	"context"
-	"crypto/ed25519"
-	"crypto/tls"
-	"crypto/x509"
-	"errors"
 	"io"
-	"math/big"
 	"net"
 	"strings"
 	"sync"
@@ -43,53 +38,13 @@ func listen(t *testing.T, c transport.Config) *transport.TCP {
 	return x
 }
 
-func conformance(t *testing.T, c transport.Config) {
-	transporttest.Run(t, func(t *testing.T) (a, b transport.Transport) {
-		return listen(t, c), listen(t, c)
-	}, func(t *testing.T, addr string) (transport.Transport, error) {
-		at := c
-		at.Bind = addr
-		x, err := transport.Listen(at)
-		return x, err
-	})
-}
-
 // The socket transport passes the conformance suite.
 func TestTCP_Conformance(t *testing.T) {
-	conformance(t, transport.Config{Bind: "127.0.0.1:0"})
-}
-
-// The same holds when Wrap puts TLS around each connection.
-func TestTCP_ConformanceWithTLS(t *testing.T) {
-	client, server := tlsConfigs(t)
-	conformance(t, transport.Config{Bind: "127.0.0.1:0", Wrap: func(c net.Conn, isServer bool) (net.Conn, error) {
-		if isServer {
-			return tls.Server(c, server), nil
-		}
-		return tls.Client(c, client), nil
-	}})
-}
-
-// tlsConfigs returns a client and a server configuration that trust one fresh certificate.
-func tlsConfigs(t *testing.T) (client, server *tls.Config) {
-	t.Helper()
-	pub, key, err := ed25519.GenerateKey(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), DNSNames: []string{"node"}}
-	der, err := x509.CreateCertificate(nil, template, template, pub, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	roots := x509.NewCertPool()
-	roots.AddCert(cert)
-	return &tls.Config{RootCAs: roots, ServerName: "node"},
-		&tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}
+	transporttest.Run(t, func(t *testing.T) (a, b transport.Transport) {
+		return listen(t, transport.Config{}), listen(t, transport.Config{})
+	}, func(t *testing.T, addr string) (transport.Transport, error) {
+		return transport.Listen(transport.Config{Bind: addr})
+	})
 }
 
 // A logBuffer is a log that tests can read while it is written.
@@ -163,9 +118,9 @@ func TestTCP_AcceptGarbage(t *testing.T) {
 	}
 }
 
-// A client that sends nothing, or half a header, is disconnected after HeaderTimeout.
+// A client that sends nothing, or half a header, is disconnected after a timeout.
 func TestTCP_AcceptSlowHeader(t *testing.T) {
-	x := listen(t, transport.Config{HeaderTimeout: 50 * time.Millisecond})
+	x := listen(t, transport.WithHeaderTimeout(50*time.Millisecond))
 	for _, in := range []string{"", "oar"} {
 		c, err := net.Dial("tcp", x.Addr())
 		if err != nil {
@@ -185,7 +140,7 @@ func TestTCP_AcceptSlowHeader(t *testing.T) {
 // The number of silent clients is bounded. A client beyond the bound causes another to be
 // disconnected immediately, long before its timeout.
 func TestTCP_AcceptPendingIsBounded(t *testing.T) {
-	x := listen(t, transport.Config{HeaderTimeout: time.Hour})
+	x := listen(t, transport.WithHeaderTimeout(time.Hour))
 	ended := make(chan struct{}, 300)
 	var wg sync.WaitGroup
 	for range 300 {
@@ -226,67 +181,5 @@ func TestTCP_Addr(t *testing.T) {
 	fixed := listen(t, transport.Config{Bind: "127.0.0.1:0", Advertise: "example.org:7400"})
 	if got := fixed.Addr(); got != "example.org:7400" {
 		t.Errorf("got %s, want what was advertised", got)
-	}
-}
-
-// A handshake that the peer never answers is bounded by the dial's context and ended by Close.
-func TestTCP_Dial_HandshakeHangs(t *testing.T) {
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // its connections are never accepted
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	entered := make(chan struct{}, 1)
-	x := listen(t, transport.Config{Wrap: func(c net.Conn, _ bool) (net.Conn, error) {
-		entered <- struct{}{}
-		_, err := c.Read(make([]byte, 1))
-		return nil, err
-	}})
-	hang := func(ctx context.Context) <-chan error {
-		done := make(chan error, 1)
-		go func() { // stops when ctx or x ends, and the test waits for it
-			_, err := x.Dial(ctx, transport.RPC, silent.Addr().String())
-			done <- err
-		}()
-		<-entered
-		return done
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	first := hang(ctx)
-	cancel()
-	if err := <-first; !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v, want the context's error", err)
-	}
-	second := hang(context.Background())
-	if err := x.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-second; !errors.Is(err, net.ErrClosed) {
-		t.Errorf("got %v, want net.ErrClosed", err)
-	}
-}
-
-// A peer that fails the handshake, or sends plaintext to a secured port, is rejected and counted.
-//
-// See https://github.com/ArcadeData/arcadedb/issues/3890.
-func TestTCP_Accept_PlainToSecured(t *testing.T) {
-	client, server := tlsConfigs(t)
-	secured := listen(t, transport.Config{Wrap: func(c net.Conn, isServer bool) (net.Conn, error) {
-		if isServer {
-			return tls.Server(c, server), nil
-		}
-		return tls.Client(c, client), nil
-	}})
-	plain := listen(t, transport.Config{})
-	c, err := plain.Dial(context.Background(), transport.Raft, secured.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	if _, err := io.Copy(io.Discard, c); err != nil { // it gets at most an alert
-		t.Log(err)
-	}
-	if got := secured.Stats().Refused; got != 1 {
-		t.Errorf("got %d refused connections, want 1", got)
 	}
 }

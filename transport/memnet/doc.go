@@ -2,7 +2,7 @@
 // and no goroutines of its own. It waits only on condition variables, channels and timers, so it
 // runs in virtual time in a testing/synctest bubble.
 //
-// This package supports the tests of package node. It stays compatible, but applications should use
+// This package supports the tests of package node. Any release may change it. Applications use
 // package nodetest.
 //
 // A Network holds endpoints and the state of the paths between them. A fault names addresses as

@@ -3,7 +3,7 @@
 // methods are numbers, bodies are bytes, and there is no discovery, retry or load balancing. Only
 // the callers know what is safe to repeat.
 //
-// This package implements package node. It stays compatible, but applications should use package
+// This package implements package node. Any release may change it. Applications use package
 // node.
 //
 // # Contract

@@ -11,7 +11,7 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// Each kind of frame is written and read as release 0.1.0 wrote it. Never change the golden bytes.
+// Each kind of frame is the same in every release. Never change the golden bytes.
 func TestGolden_Frames(t *testing.T) {
 	for golden, m := range map[string]message{
 		"0900000010fecafb010000000000000000": {kind: kindPing, body: []byte{}},

@@ -26,9 +26,6 @@ type Options struct {
 	Idle time.Duration
 	// DialTimeout bounds a dial, regardless of the callers' contexts. Default 2 s.
 	DialTimeout time.Duration
-	// DialRest is how long calls to an address fail at once after a failed dial. Default 50 ms. In
-	// a long outage, the time between dials grows to 250 ms.
-	DialRest time.Duration
 	// Lookup resolves a host name to IP addresses. If it is set, a client checks every Idle whether
 	// a connection's host name still resolves to the connected address. If not, later calls use a
 	// new connection. If Lookup is nil, a connection in use is kept wherever its name points.
@@ -55,7 +52,6 @@ func (o *Options) withDefaults() Options {
 	c.Dead = positiveOr(c.Dead, 3*time.Second)
 	c.Idle = positiveOr(c.Idle, time.Minute)
 	c.DialTimeout = positiveOr(c.DialTimeout, 2*time.Second)
-	c.DialRest = positiveOr(c.DialRest, 50*time.Millisecond)
 	c.MaxInFlight = positiveOr(c.MaxInFlight, 4096)
 	if c.Slack == nil {
 		c.Slack = func() time.Duration { return 0 }

@@ -9,9 +9,10 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// While dials to an address keep failing, the time between them grows from Options.DialRest to a
+// While dials to an address keep failing, the time between them grows from minDialRest to a
 // fraction of the outage so far.
 const (
+	minDialRest     = 50 * time.Millisecond
 	outageFraction  = 8
 	maxDialInterval = 250 * time.Millisecond
 )
@@ -119,7 +120,7 @@ func (c *Client) runDial(d *dial, addr string) {
 			d.since = time.Now()
 		}
 		interval := min(began.Sub(d.since)/outageFraction, maxDialInterval)
-		rest := max(interval-time.Since(began), c.opts.DialRest)
+		rest := max(interval-time.Since(began), minDialRest)
 		c.peers[addr] = &peer{failed: d, until: time.Now().Add(rest)}
 	default:
 		d.conn = newClientConn(c, nc, addr)

@@ -218,7 +218,7 @@ func TestClient_Call_Refused(t *testing.T) {
 	})
 }
 
-// A failed dial is retried after DialRest and not before, so a server that comes up is found
+// A failed dial is retried after minDialRest and not before, so a server that comes up is found
 // without a long circuit-breaker delay.
 func TestClient_Call_DialRest(t *testing.T) {
 	inBubble(t, nil, func(t *testing.T, w *world) {

@@ -3,6 +3,6 @@
 // hold on a real network. The suite needs only the interface. Faults are tested by the
 // implementations that can inject them.
 //
-// This package supports the tests of package node. It stays compatible, but applications should use
+// This package supports the tests of package node. Any release may change it. Applications use
 // package nodetest.
 package transporttest
