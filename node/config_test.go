@@ -90,6 +90,7 @@ func badConfigs() []badConfig {
 		{"OldSecrets[0]", func(c *Config) { c.Secret, c.OldSecrets = GenerateSecret(), [][]byte{[]byte("short")} }, "(set)", "at least 32"},
 		{"ClusterName", func(c *Config) { c.ClusterName = "billing " }, `"billing "`, "printable"},
 		{"JoinUnnamed", func(c *Config) { c.JoinUnnamed = true }, "true", "give a ClusterName"},
+		{"TLS", func(c *Config) { c.TLS = &TLSConfig{CertFile: "crt", KeyFile: "key", CAFile: "ca"} }, "(set)", "give ServerName"},
 		{"TLS", func(c *Config) { c.TLS = &TLSConfig{Server: &tls.Config{}} }, "(set)", "both Server and Client"},
 		{"NoReplicas", func(c *Config) { c.NoReplicas, c.Bootstrap = true, 3 }, "true", "leave it false"},
 		{"SessionTTL", func(c *Config) { c.SessionTTL = time.Nanosecond }, "1ns", "1s to 1h"},

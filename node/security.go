@@ -18,13 +18,15 @@ import (
 // safe in files, environment variables and YAML. Generate it once, and give it to all nodes.
 func GenerateSecret() []byte { return secure.GenerateSecret() }
 
-// ReadSecret returns the secret in a file, for Config.Secret. It ignores surrounding whitespace, such
-// as a final LF or CRLF, and a byte order mark. It returns an error if the file cannot be read or the
-// secret is too short.
+// ReadSecret returns the secret in a file, for Config.Secret. A text gives the same secret with any
+// line endings and surrounding whitespace, in UTF-8 or in UTF-16 with a byte order mark. ReadSecret
+// returns an error if the file cannot be read, has another Unicode encoding or more than 64 KiB, or if
+// the secret is too short.
 func ReadSecret(path string) ([]byte, error) { return secure.ReadSecret(path) }
 
-// TLSConfig replaces the certificates that are derived from Config.Secret with your own. Give either
-// the three files, or Server and Client. Gossip is encrypted too, and needs no Secret.
+// TLSConfig replaces the certificates that are derived from Config.Secret with your own. Give
+// ServerName, and either the three files or Server and Client. Gossip is encrypted too, and needs no
+// Secret.
 type TLSConfig struct {
 	// Server is for accepted connections and Client for dialled ones. Both must verify the peer. To
 	// reload them, use their callbacks. The node uses copies that require TLS 1.3 and a client
@@ -36,12 +38,15 @@ type TLSConfig struct {
 	//
 	// The node keeps its previous files if the new ones are unreadable, or if peers would refuse the
 	// new certificate. A renewal must be valid now, for servers and clients and for TLS 1.3, and must
-	// lead to an authority in CAFile. It must have ServerName, or else keep the advertised host and one
-	// of the IP addresses of the previous certificate.
+	// lead to an authority in CAFile. It must have ServerName. If that is "*", it must keep the advertised
+	// host and one of the IP addresses of the previous certificate.
 	CertFile, KeyFile, CAFile string
-	// ServerName is a name that the certificate of every peer must have, whichever side dials. If it
-	// is empty, a dialled peer must have Client.ServerName or else the dialled host, and any client
-	// certificate from a trusted authority is accepted.
+	// ServerName is a name that the certificate of every peer must have, whichever side dials. It is
+	// required.
+	//
+	// "*" says that the authority serves only this cluster, or that the callbacks of Server and Client
+	// check the peer's identity. Any client certificate that Server or CAFile accepts then makes its
+	// holder a member. A dialled peer must have Client.ServerName, or else the dialled host.
 	ServerName string
 }
 
@@ -61,7 +66,7 @@ type SecurityPhase string
 
 // The phases of a node.
 const (
-	SecurityPlaintext SecurityPhase = "plaintext" // no Secret or TLS, or release 0.1.0
+	SecurityPlaintext SecurityPhase = "plaintext" // no Secret or TLS
 	SecurityMixed     SecurityPhase = "mixed"     // Secret or TLS, and Insecure: accepts plaintext too
 	SecurityRotating  SecurityPhase = "rotating"  // Secret and OldSecrets
 	SecurityEncrypted SecurityPhase = "encrypted" // Secret or TLS only
@@ -138,7 +143,7 @@ func (n *Node) listen(advertise string) (transport.Transport, error) {
 }
 
 // admitByName keeps a node that gossip has refused for its cluster name from asking for the cluster's
-// plan, or proposing one. Release 0.1.0 knows nothing of names, and would try both.
+// plan, or proposing one.
 func (n *Node) admitByName(method uint16, h *wire.Header) error {
 	if n.cfg.ClusterName == "" || !slices.Contains([]uint16{wire.MethodPlan, wire.MethodClockPlan, wire.MethodCluster}, method) {
 		return nil

@@ -38,6 +38,7 @@ func issue(t *testing.T, dir, host, signer string, trusted ...string) *Certifica
 		roots = append(roots, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.cert.Raw})...)
 	}
 	c := &Certificates{CertFile: filepath.Join(dir, "crt"), KeyFile: filepath.Join(dir, "key"), CAFile: filepath.Join(dir, "ca")}
+	c.ServerName = anyName
 	err = errors.Join(
 		os.WriteFile(c.CertFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Raw}), 0o600),
 		os.WriteFile(c.KeyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600),
@@ -50,8 +51,8 @@ func issue(t *testing.T, dir, host, signer string, trusted ...string) *Certifica
 
 func wantRefused(t *testing.T, from, to peer, cause string) {
 	t.Helper()
-	if _, _, err := connect(t, from, to); !errors.Is(err, ErrAuthentication) || !strings.Contains(err.Error(), cause) {
-		t.Errorf("%s dials %s: got %v, want ErrAuthentication with %q", from.Addr(), to.Addr(), err, cause)
+	if _, _, err := connect(t, from, to); !errors.Is(err, errAuthentication) || !strings.Contains(err.Error(), cause) {
+		t.Errorf("%s dials %s: got %v, want errAuthentication with %q", from.Addr(), to.Addr(), err, cause)
 	}
 }
 
@@ -92,8 +93,8 @@ func TestCertificates_RefusedCallIsNotSent(t *testing.T) {
 		server := w.secure(1, Config{Certificates: issue(t, t.TempDir(), "10.0.0.1", "a", "a")})
 		client := rpc.NewClient(w.secure(2, Config{Certificates: issue(t, t.TempDir(), "10.0.0.2", "b", "a")}), nil)
 		defer client.Close()
-		if _, err := client.Call(t.Context(), server.Addr(), 1, nil); !errors.Is(err, rpc.ErrNotSent) || !errors.Is(err, ErrAuthentication) {
-			t.Errorf("got %v, want ErrNotSent and ErrAuthentication", err)
+		if _, err := client.Call(t.Context(), server.Addr(), 1, nil); !errors.Is(err, rpc.ErrNotSent) || !errors.Is(err, errAuthentication) {
+			t.Errorf("got %v, want ErrNotSent and errAuthentication", err)
 		}
 	})
 }
@@ -106,7 +107,7 @@ func TestCertificates_Names(t *testing.T) {
 			c.ServerName = serverName
 			return w.secure(i, Config{Certificates: c})
 		}
-		wantRefused(t, start(1, "10.0.0.1", ""), start(2, "10.0.0.7", ""), "not 10.0.0.2")
+		wantRefused(t, start(1, "10.0.0.1", anyName), start(2, "10.0.0.7", anyName), "not 10.0.0.2")
 		billing, search := start(3, "billing.test", "billing.test"), start(4, "search.test", "billing.test")
 		wantTalk(t, billing, start(5, "billing.test", "billing.test"))
 		wantRefused(t, billing, search, "not billing.test")
@@ -148,9 +149,9 @@ func TestCertificates_Configs(t *testing.T) {
 	inWorld(t, func(t *testing.T, w world) {
 		one, two, foreign := load(t, "10.0.0.1", "a"), load(t, "10.0.0.2", "a"), load(t, "10.0.0.3", "b")
 		callback := &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return two, nil }}
-		a := w.secure(1, Config{Certificates: &Certificates{Server: one, Client: one}})
-		b := w.secure(2, Config{Certificates: &Certificates{Server: callback, Client: two}})
-		stranger := w.secure(3, Config{Certificates: &Certificates{Server: foreign, Client: foreign}})
+		a := w.secure(1, Config{Certificates: &Certificates{Server: one, Client: one, ServerName: anyName}})
+		b := w.secure(2, Config{Certificates: &Certificates{Server: callback, Client: two, ServerName: anyName}})
+		stranger := w.secure(3, Config{Certificates: &Certificates{Server: foreign, Client: foreign, ServerName: anyName}})
 		wantTalk(t, a, b)
 		wantRefused(t, stranger, a, "does not trust")
 		wantRefused(t, stranger, b, "does not trust")
@@ -161,10 +162,11 @@ func TestCertificates_Configs(t *testing.T) {
 			"InsecureSkipVerify": func(c *Certificates) { c.Client.InsecureSkipVerify = true },
 			"Client a cert":      func(c *Certificates) { c.Client.Certificates = nil },
 			"TLS 1.3":            func(c *Certificates) { c.Server.MaxVersion = tls.VersionTLS12 },
+			"give ServerName":    func(c *Certificates) { c.ServerName = "" },
 			"both":               func(c *Certificates) { c.Client = nil },
 			"either":             func(c *Certificates) { c.CAFile = "ca" },
 		} {
-			c := &Certificates{Server: one.Clone(), Client: one.Clone()}
+			c := &Certificates{Server: one.Clone(), Client: one.Clone(), ServerName: anyName}
 			change(c)
 			if err := c.Check(); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("got %v, want an error with %q", err, want)

@@ -34,7 +34,7 @@ func newCredentials(c Config, addr string) (*credentials, error) {
 	}
 	own := *c.Certificates
 	if own.Server != nil {
-		hardened := configs{own.Server.Clone(), own.Client}.harden(own.ServerName)
+		hardened := configs{own.Server.Clone(), own.Client}.harden(own.requiredName())
 		cr.current.Store(&hardened)
 		return cr, nil
 	}

@@ -12,14 +12,14 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// ErrAuthentication says that a dialled peer and this process do not accept each other's
+// errAuthentication says that a dialled peer and this process do not accept each other's
 // credentials, or that the connection was closed before the peer answered. The text of the error names
 // the likely cause.
-var ErrAuthentication = errors.New("secure: authentication failed")
+var errAuthentication = errors.New("secure: authentication failed")
 
 var errNoTLS error = noTLSError{}
 
-// A noTLSError matches ErrAuthentication, because a peer without credentials hangs up in this way. Its
+// A noTLSError matches errAuthentication, because a peer without credentials hangs up in this way. Its
 // text claims no more than is known: a proxy in front of a dead peer does the same.
 type noTLSError struct{}
 
@@ -28,10 +28,10 @@ func (noTLSError) Error() string {
 		"the peer is down behind a proxy, is shutting down, or has no secret or certificate"
 }
 
-func (noTLSError) Unwrap() error { return ErrAuthentication }
+func (noTLSError) Unwrap() error { return errAuthentication }
 
 // Dial opens a connection of protocol p to addr. It returns once both sides have accepted each
-// other, so after an error the peer has received nothing. The error wraps ErrAuthentication, that of
+// other, so after an error the peer has received nothing. The error wraps errAuthentication, that of
 // ctx, net.ErrClosed after Close, or the network's.
 func (t *Transport) Dial(ctx context.Context, p transport.Proto, addr string) (net.Conn, error) {
 	if t.accepts[p] == nil {
@@ -68,7 +68,7 @@ func (t *Transport) dial(ctx context.Context, p transport.Proto, addr string) (*
 			return nil, nil, identity{}, err
 		}
 	}
-	if errors.Is(err, ErrAuthentication) && !t.fallsBack(err) {
+	if errors.Is(err, errAuthentication) && !t.fallsBack(err) {
 		t.count.failedHandshakes.Add(1)
 		t.warn("cannot connect to a peer", addr, "dial", errors.Unwrap(err))
 	}
@@ -93,7 +93,7 @@ func (t *Transport) dialOnce(ctx context.Context, p transport.Proto, addr string
 	case t.ctx.Err() != nil:
 		err = net.ErrClosed
 	case !s.handshake.broken:
-		err = fmt.Errorf("%w: %w", ErrAuthentication, t.explain(err))
+		err = fmt.Errorf("%w: %w", errAuthentication, t.explain(err))
 	case s.handshake.received == 0 && !errors.Is(err, os.ErrDeadlineExceeded):
 		err = errNoTLS
 	}

@@ -2,7 +2,7 @@
 // is mutual TLS 1.3, and every packet is sealed with AES-256-GCM. docs/security.md has the threat
 // model.
 //
-// This package implements package node. It stays compatible, but applications should use package
+// This package implements package node. Any release may change it. Applications use package
 // node.
 //
 // # Credentials

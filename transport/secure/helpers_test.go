@@ -21,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func secret(letter string) []byte { return []byte(strings.Repeat(letter, MinSecret)) }
+func secret(letter string) []byte { return []byte(strings.Repeat(letter, minSecret)) }
 
 func withSecrets(current string, old ...string) Config {
 	c := Config{Secret: secret(current)}

@@ -51,7 +51,7 @@ func newReloader(paths Certificates, addr string, current *atomic.Pointer[config
 		}
 		*path = abs
 	}
-	r := &reloader{paths: paths, host: limit.Host(addr), current: current, required: requirements{name: paths.ServerName}}
+	r := &reloader{paths: paths, host: limit.Host(addr), current: current, required: requirements{name: paths.requiredName()}}
 	if _, err := r.reload(); err != nil {
 		return nil, err
 	}
@@ -106,7 +106,7 @@ func (r *reloader) reload() (changed bool, err error) {
 		}
 	}
 	r.inUse = next
-	r.current.Store(new(mutualConfigs(next.pair, next.roots).harden(r.paths.ServerName)))
+	r.current.Store(new(mutualConfigs(next.pair, next.roots).harden(r.paths.requiredName())))
 	return true, nil
 }
 
@@ -130,7 +130,7 @@ func (r *reloader) checkRenewal(next *keySet) error {
 	// Peers may resolve the node's name themselves, and then verify the IP address.
 	was, leaf := r.inUse.chain[0].IPAddresses, next.chain[0]
 	kept := func(ip net.IP) bool { return leaf.VerifyHostname(ip.String()) == nil }
-	if r.paths.ServerName == "" && len(was) > 0 && !slices.ContainsFunc(was, kept) {
+	if r.paths.ServerName == anyName && len(was) > 0 && !slices.ContainsFunc(was, kept) {
 		return fmt.Errorf("%s: the certificate has none of the previous IP addresses %v", r.paths.CertFile, was)
 	}
 	return nil

@@ -50,13 +50,13 @@ func TestCertificates_BadRenewal(t *testing.T) {
 		"ClientsOnly":     {change: func(c *leaf) { c.ExtKeyUsage = c.ExtKeyUsage[1:] }, want: "server authentication"},
 		"TooLarge":        {change: func(c *leaf) { c.DNSNames = strings.Fields(strings.Repeat("a.test ", 9000)) }, want: "bytes"},
 		"OtherAuthority":  {ca: authorityPEM("b"), want: "unknown authority"},
-		"HalfAnAuthority": {ca: authorityPEM("a") + authorityPEM("b")[:99], want: "no END line"},
+		"HalfAnAuthority": {ca: authorityPEM("a") + authorityPEM("b")[:99], want: "incomplete or damaged"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w world) {
 				good := func(dir, host string) *Certificates {
 					files := issue(t, dir, cmp.Or(c.serverName, host), "a", "a")
-					files.ServerName = c.serverName
+					files.ServerName = cmp.Or(c.serverName, anyName)
 					return files
 				}
 				dir := t.TempDir()

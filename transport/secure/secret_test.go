@@ -18,7 +18,7 @@ func TestReadSecret(t *testing.T) {
 		t.Fatalf("GenerateSecret returned %q, want 43 new characters", s)
 	}
 	spaced := strings.Join(strings.Split(s+"\r\n", ""), "\x00")
-	binary := " " + strings.Repeat("\xff", MinSecret-2) + "\n"
+	binary := " " + strings.Repeat("\xff", minSecret-2) + "\n"
 	for name, c := range map[string]struct{ file, want, err string }{
 		"bare":      {file: s, want: s},
 		"newline":   {file: s + "\n", want: s},
@@ -64,7 +64,8 @@ func TestNew_Invalid(t *testing.T) {
 			"Secret: the secret has 5":      {Secret: []byte("short")},
 			"OldSecrets need a Secret":      {OldSecrets: [][]byte{secret("a")}},
 			"OldSecrets[0]":                 {Secret: secret("a"), OldSecrets: [][]byte{nil}},
-			"no such file":                  {Certificates: &Certificates{CertFile: "x", KeyFile: "y", CAFile: "z"}},
+			"no such file":                  {Certificates: &Certificates{CertFile: "x", KeyFile: "y", CAFile: "z", ServerName: anyName}},
+			"give ServerName":               {Secret: secret("a"), Certificates: &Certificates{CertFile: "x", KeyFile: "y", CAFile: "z"}},
 		} {
 			inner := w.plain(1)
 			if _, err := New(inner, c); !errors.Is(err, transport.ErrInvalid) || !strings.Contains(err.Error(), want) {

@@ -59,8 +59,8 @@ func TestTransport_WrongSecret(t *testing.T) {
 			a := w.secure(1, Config{Secret: secret("a"), AllowPlaintext: allowPlaintext})
 			b := w.secure(2, Config{Secret: secret("b"), AllowPlaintext: allowPlaintext})
 			for range 5 {
-				if _, _, err := connect(t, a, b); !errors.Is(err, ErrAuthentication) {
-					t.Fatalf("got %v, want ErrAuthentication", err)
+				if _, _, err := connect(t, a, b); !errors.Is(err, errAuthentication) {
+					t.Fatalf("got %v, want errAuthentication", err)
 				}
 			}
 			if delivers(a, b) {
@@ -138,7 +138,7 @@ func TestTransport_Migration(t *testing.T) {
 			t.Errorf("logged %q and counted %+v, want nothing", got, mixed.Stats())
 		}
 
-		if _, _, err := connect(t, strict, plain); !errors.Is(err, ErrAuthentication) || !strings.Contains(err.Error(), "no secret") {
+		if _, _, err := connect(t, strict, plain); !errors.Is(err, errAuthentication) || !strings.Contains(err.Error(), "no secret") {
 			t.Errorf("strict dials plain: got %v", err)
 		}
 		c, err := plain.Dial(t.Context(), transport.RPC, strict.Addr())

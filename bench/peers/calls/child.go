@@ -93,7 +93,7 @@ func (c *child) open(ctx context.Context, s settings) (err error) {
 	}
 	config := node.Config{
 		Name: nameOf(s.Index), Dir: s.Dir, Bind: s.Addr, Join: s.Join, NoReplicas: s.Index == caller,
-		TLS: &node.TLSConfig{Server: c.tls, Client: c.tls},
+		TLS: &node.TLSConfig{Server: c.tls, Client: c.tls, ServerName: "*"},
 	}
 	if !config.NoReplicas {
 		config.Bootstrap, config.Shards = servers, shards

@@ -21,7 +21,7 @@ import (
 func TestTyped_Encodings(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(0).ShardAt(1)
-		for _, value := range []string{"\uFEFF\"aé\"\r\n", "\xff\xfe\"\x00a\x00\xe9\x00\"\x00", "\x00\"\x00a\x00\xe9\x00\""} {
+		for _, value := range []string{"\uFEFF\"aé\"\r\n", "\xff\xfe\"\x00a\x00\xe9\x00\"\x00", "\xfe\xff\x00\"\x00a\x00\xe9\x00\""} {
 			harness.MustPut(t, s, "k", value)
 			if got, _, err := (node.Typed[string]{Shard: s}).Get(t.Context(), "k"); got != "aé" || err != nil {
 				t.Errorf("%q: got %q, %v, want aé", value, got, err)

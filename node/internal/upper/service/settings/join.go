@@ -38,7 +38,7 @@ func (j *Join) Define(logLevel string) {
 	f.StringVar(&j.tls.CertFile, "tls-cert-file", "", "certificate `FILE` for the cluster port")
 	f.StringVar(&j.tls.KeyFile, "tls-key-file", "", "key `FILE` for the cluster port")
 	f.StringVar(&j.tls.CAFile, "tls-ca-file", "", "verify nodes against the authorities in `FILE`")
-	f.StringVar(&j.tls.ServerName, "tls-server-name", "", "`NAME` that the certificate of every node must have")
+	f.StringVar(&j.tls.ServerName, "tls-server-name", "", "required with TLS: the `NAME` in every node's certificate, or * if the authority serves only this cluster")
 	f.BoolVar(&j.Config.Insecure, "insecure", false, "allow plaintext beyond loopback")
 	f.StringVar(&j.logLevel, "log-level", logLevel, "`LEVEL` of the log: debug, info, warn, error or off")
 }
@@ -111,7 +111,9 @@ func (j *Join) Logger(out io.Writer, json bool) hclog.Logger {
 
 // Explain replaces the fields of node.Config in an error with the flags that set them.
 func (j *Join) Explain(err error) error {
-	flags := map[string]string{"secret": "secret-file", "oldsecrets": "old-secret-file", "tls": "tls-cert-file"}
+	flags := map[string]string{
+		"secret": "secret-file", "oldsecrets": "old-secret-file", "tls": "tls-cert-file", "servername": "tls-server-name",
+	}
 	j.Set.VisitAll(func(f *pflag.Flag) { flags[strings.ReplaceAll(f.Name, "-", "")] = f.Name })
 	field := regexp.MustCompile(` (Config\.)?([A-Z][A-Za-z]+)(\[\d+\])?`)
 	return errors.New(field.ReplaceAllStringFunc(err.Error(), func(text string) string {
