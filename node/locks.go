@@ -43,7 +43,7 @@ type LockInfo struct {
 // owner under a valid lease. If the values of one lock exceed 1 MiB in total, some values are
 // omitted.
 //
-// An error ends the sequence. It matches [ErrNoQuorum] or [ErrClosed].
+// An error ends the sequence. It matches [ErrNoQuorum], [ErrTooLarge] or [ErrClosed].
 func (s *Shard) Locks(ctx context.Context, prefix string) iter.Seq2[LockInfo, error] {
 	return s.LocksAfter(ctx, prefix, "")
 }
@@ -52,6 +52,10 @@ func (s *Shard) Locks(ctx context.Context, prefix string) iter.Seq2[LockInfo, er
 // listing.
 func (s *Shard) LocksAfter(ctx context.Context, prefix, after string) iter.Seq2[LockInfo, error] {
 	return func(yield func(LockInfo, error) bool) {
+		if err := checkPrefix("list locks", prefix); err != nil {
+			yield(LockInfo{}, err)
+			return
+		}
 		after := after
 		for {
 			page, err := s.fetchLocksPage(ctx, prefix, after)

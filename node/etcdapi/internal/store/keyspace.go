@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
 )
 
@@ -99,5 +100,5 @@ func (s Span) Prefix() string {
 	if n < len(s.From) && n == len(s.To)-1 && s.From[n]+1 == s.To[n] {
 		n++ // To is the first key after this longer prefix.
 	}
-	return s.From[:n]
+	return s.From[:min(n, fsm.MaxKey)] // etcd accepts a range of any length, but Shard.Watch does not.
 }
