@@ -133,8 +133,8 @@ func (n *Node) withRecovery(ctx context.Context, f func(context.Context, *recove
 	return f(ctx, cl.recovery)
 }
 
-// Base returns the number above which the shard's tokens and revisions have continued since its last
-// restore or recovery, or since a bootstrap with [Config.TokensFromClock]. Otherwise it returns zero.
+// Base returns the number above which the shard's tokens and revisions have continued since its
+// bootstrap, or its last restore or recovery. It is zero if they began at 1, as with release 0.10.0.
 // A counter that must never repeat can jump to that number.
 // Base asks the shard's owner, and its errors are those of [Shard.Get].
 func (s *Shard) Base(ctx context.Context) (Token, error) {

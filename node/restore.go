@@ -173,5 +173,5 @@ func (n *Node) Restoration() (Restoration, bool) {
 	return r, true
 }
 
-// clusterBase returns the base from a restore or from Config.TokensFromClock, or zero.
+// clusterBase returns the base from the bootstrap or from a restore, or zero.
 func (n *Node) clusterBase() Token { return Token(n.dir.State().Plan.GetRestored().GetBase()) }

@@ -27,7 +27,7 @@ func TestWallClock_IsUsedOnlyForDates(t *testing.T) {
 		"node Backup", "node takeBackup", "node Restoration", "node ResumeJobs", "node report", "fsm Job",
 		"fsm view", "transport dial", "transport verificationDate", "node ConfirmBackup",
 		"node intentFor",               // a recovery derives its first token from the date, like a restore
-		"node Clock", "node readClock", // so does a bootstrap with TokensFromClock
+		"node Clock", "node readClock", // so does a bootstrap
 		"node OnClock", "node addClockBase",
 		"node recoveredShards", "node PlanRecovery", "node lastWrite", "node lostByCopy", // dates of recoveries and copies
 		"node expelled", "node NotifyExpelled", // notices slow down a day after a recovery, across restarts

@@ -68,9 +68,9 @@ func (a *audit) explain(customer string) string {
 	c := a.charges[customer]
 	first, last := c[0], c[len(c)-1]
 	if slices.Contains(a.late, last) {
-		return fmt.Sprintf("%s: the charge by %s under token %d was overwritten by %s under the older token %d",
-			customer, first.By, first.Token, last.By, last.Token)
+		return fmt.Sprintf("%s: the charge by %s under token %s was overwritten by %s under the older token %s",
+			customer, first.By, short(first.Token), last.By, short(last.Token))
 	}
-	return fmt.Sprintf("%s: billed %d times, by %s under token %d and by %s under token %d",
-		customer, len(c), first.By, first.Token, last.By, last.Token)
+	return fmt.Sprintf("%s: billed %d times, by %s under token %s and by %s under token %s",
+		customer, len(c), first.By, short(first.Token), last.By, short(last.Token))
 }

@@ -8,6 +8,8 @@ import (
 	"os"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/oarlock/oarlock/node"
 )
 
 // A screen prints the story: plain lines, with bold headings on a terminal.
@@ -54,3 +56,6 @@ func (s *screen) table(rows [][]string) {
 
 // print ignores errors. If the output cannot be read, the exit status still gives the result.
 func (s *screen) print(text string) { _, _ = io.WriteString(s.out, text) }
+
+// short returns the last digits of a token, because the story changes no others.
+func short(t node.Token) string { return fmt.Sprintf("…%04d", t%10_000) }

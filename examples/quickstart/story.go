@@ -63,6 +63,7 @@ func (s *story) found(ctx context.Context) error {
 	s.show.say("After %s they are a cluster. They split the work into %d shards; each shard has one owner:", since(begun), shards)
 	s.showOwners()
 	s.show.say("An owner has a token, a number that is higher each time a shard changes hands.")
+	s.show.say("Tokens start at the clock's microseconds, as %d does. From here on you see their last digits.", s.fleet.shards[1].token)
 	return nil
 }
 
@@ -145,7 +146,7 @@ func (s *story) pause(ctx context.Context) error {
 		return err
 	}
 	held := f.last[holding]
-	s.show.say("%s owns shard %d under token %d, is about to charge %s …", late.Name, held.Shard, held.Token, held.Customer)
+	s.show.say("%s owns shard %d under token %s, is about to charge %s …", late.Name, held.Shard, short(held.Token), held.Customer)
 	before := f.ownerships(late)
 	frozen := time.Now()
 	if err := late.Pause(); err != nil {
@@ -156,8 +157,8 @@ func (s *story) pause(ctx context.Context) error {
 	if err := f.until(ctx, "another process to charge "+held.Customer, overtaken); err != nil {
 		return err
 	}
-	s.show.say("After %s its lease had run out and %s had taken shard %d over, and charged %s under token %d.",
-		since(frozen), f.shards[held.Shard].by.Name, held.Shard, held.Customer, f.billed[held.Customer])
+	s.show.say("After %s its lease had run out and %s had taken shard %d over, and charged %s under token %s.",
+		since(frozen), f.shards[held.Shard].by.Name, held.Shard, held.Customer, short(f.billed[held.Customer]))
 	f.refused = nil
 	if err := f.thaw(late); err != nil {
 		return err
@@ -192,7 +193,7 @@ func (s *story) showLateWrite(ctx context.Context, held report) error {
 		s.show.say("Nobody compared tokens: the late charge of %s went through.", held.Customer)
 		return nil
 	}
-	s.show.say("The ledger REFUSED the late charge of %s: token %d is older than one it has seen.", held.Customer, held.Token)
+	s.show.say("The ledger REFUSED the late charge of %s: token %s is older than one it has seen.", held.Customer, short(held.Token))
 	return nil
 }
 
@@ -302,7 +303,7 @@ func (s *story) showTakeover(before map[int]ownership, from time.Time) {
 	for shard := 1; shard <= shards; shard++ {
 		if was, ok := before[shard]; ok {
 			now := s.fleet.shards[shard]
-			rows = append(rows, []string{fmt.Sprint(shard), was.by.Name, fmt.Sprint(was.token), now.by.Name, fmt.Sprint(now.token),
+			rows = append(rows, []string{fmt.Sprint(shard), was.by.Name, short(was.token), now.by.Name, short(now.token),
 				fmt.Sprint(now.at.Sub(from).Round(10 * time.Millisecond))})
 		}
 	}

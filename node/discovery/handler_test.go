@@ -35,8 +35,11 @@ func TestHandler_Answers(t *testing.T) {
 				t.Errorf("%s:\ngot  %d %s\nwant 200 %s", target, status, got, want)
 			}
 		}
+		atRevision := func(writes node.Revision) string {
+			return fmt.Sprintf(`{"revision":%d,"revision_str":"%[1]d",`, baseRevision(t, n)+writes)
+		}
 		want("/services", `{"services":[]}`)
-		want("/services/orders", `{"revision":0,"revision_str":"0","instances":[]}`)
+		want("/services/orders", atRevision(0)+`"instances":[]}`)
 		want("/prometheus", `[]`)
 
 		other := "a"
@@ -56,9 +59,9 @@ func TestHandler_Answers(t *testing.T) {
 				`"__meta_oarlock_weight":"3","__meta_oarlock_zone":"east"}}`
 		)
 		want("/services", `{"services":["`+other+`","orders"]}`)
-		want("/services/orders", `{"revision":1,"revision_str":"1","instances":[`+instance+`]}`)
-		want("/services/orders?tag=app.version=2", `{"revision":1,"revision_str":"1","instances":[`+instance+`]}`)
-		want("/services/orders?tag=app.version=1", `{"revision":1,"revision_str":"1","instances":[]}`)
+		want("/services/orders", atRevision(1)+`"instances":[`+instance+`]}`)
+		want("/services/orders?tag=app.version=2", atRevision(1)+`"instances":[`+instance+`]}`)
+		want("/services/orders?tag=app.version=1", atRevision(1)+`"instances":[]}`)
 		want("/prometheus?service=orders&service=orders&service=none", `[`+target+`]`)
 		want("/prometheus?tag=app.version%3D2", `[`+target+`]`)
 		if _, got := get(n, "/prometheus"); strings.Count(got, "targets") != 2 {

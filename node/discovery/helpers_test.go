@@ -107,8 +107,8 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// stored returns the number of registrations of "orders", and the revision of their shard.
-func stored(t *testing.T, n *node.Node) (count int, revision node.Revision) {
+// stored returns the number of registrations of "orders", and the number of writes to their shard.
+func stored(t *testing.T, n *node.Node) (count int, writes node.Revision) {
 	t.Helper()
 	listing, err := n.Shard("orders").List(t.Context(), "oarlock/discovery/orders/", nil)
 	if err != nil {
@@ -117,7 +117,17 @@ func stored(t *testing.T, n *node.Node) (count int, revision node.Revision) {
 	for range listing.All() {
 		count++
 	}
-	return count, listing.Revision
+	return count, listing.Revision - baseRevision(t, n)
+}
+
+// baseRevision returns the revision with which the shard of "orders" began.
+func baseRevision(t *testing.T, n *node.Node) node.Revision {
+	t.Helper()
+	first, err := n.Shard("orders").Base(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return node.Revision(first)
 }
 
 func wantInvalid(t *testing.T, err error, field string) {

@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"strings"
@@ -48,12 +49,12 @@ func TestServer_Listen(t *testing.T) {
 		url := scheme + "://" + must(realServer(t).Listen("127.0.0.1:0", &etcdapi.ListenOptions{TLS: config})).String()
 		client := must(clientv3.New(clientv3.Config{Endpoints: []string{url}, TLS: config}))
 		defer client.Close()
-		must(client.Put(t.Context(), "a", "b"))
+		revision := must(client.Put(t.Context(), "a", "b")).Header.Revision
 		web := &http.Client{Transport: &http.Transport{TLSClientConfig: config.Clone(), ForceAttemptHTTP2: true}, Timeout: time.Minute}
 		for _, step := range []struct{ method, path, body, want string }{
 			{"GET", "/version", "", `"etcdserver":"3.7.0"`},
 			{"GET", "/health", "", `"health":"true"`},
-			{"POST", "/v3/kv/range", `{"key":"YQ=="}`, `"mod_revision":"2"`},
+			{"POST", "/v3/kv/range", `{"key":"YQ=="}`, fmt.Sprintf(`"mod_revision":"%d"`, revision)},
 			{"POST", "/v3beta/kv/put", `{}`, "etcdserver: key is not provided"},
 			{"POST", "/v3/watch", `{"create_request":{"key":"YQ==","start_revision":1}}`, `"value":"Yg=="`},
 			{"POST", "/v3/lease/grant", `{"ID":7,"TTL":600}`, `"ID":"7"`},

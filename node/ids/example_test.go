@@ -10,14 +10,15 @@ import (
 	"github.com/oarlock/oarlock/node/ids"
 )
 
-// Each process has its own Generator, and each Generator has its own block.
+// Each process has its own Generator, and each Generator has its own block. Without Min, the IDs
+// would start at the date of the bootstrap in microseconds.
 func ExampleGenerator() {
 	ctx := context.Background()
 	n, stop := openNode(ctx)
 	defer stop()
 
 	for range 2 {
-		orders, err := ids.New(n, "orders", nil)
+		orders, err := ids.New(n, "orders", &ids.Options{Min: 1})
 		if err != nil {
 			log.Fatal(err)
 		}

@@ -96,7 +96,7 @@ func TestGenerator_UniqueUnderFaults(t *testing.T) {
 // A block costs one write and needs no quorum afterwards.
 func TestGenerator_Blocks(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *nodetest.Cluster) {
-		g := generator(t, c.Node(0), ids.Options{})
+		g := generator(t, c.Node(0), ids.Options{Min: 1})
 		for id := range int64(2500) {
 			wantNext(t, g, id+1)
 		}
@@ -115,6 +115,35 @@ func TestGenerator_Blocks(t *testing.T) {
 		c.AwaitSettled()
 		if id, err := g.Next(t.Context()); id <= 3000 || err != nil {
 			t.Errorf("Next after healing: got %d, %v, want more than 3000", id, err)
+		}
+	})
+}
+
+// A sequence starts above the cluster's base, unless an option says where it starts.
+func TestGenerator_Start(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Node(0)
+		first, err := n.Shard("orders").Base(t.Context())
+		if err != nil || first == 0 {
+			t.Fatalf("Base: got %d, %v, want a base", first, err)
+		}
+		for _, test := range []struct {
+			options ids.Options
+			want    int64
+		}{
+			{ids.Options{}, int64(first) + 1},
+			{ids.Options{Min: 1}, 1},
+			{ids.Options{Min: 70_000}, 70_000},
+			{ids.Options{NoJump: true}, 1},
+			{ids.Options{NoJump: true, Min: 7}, 7},
+		} {
+			g := generator(t, n, test.options)
+			for i := range int64(1500) {
+				wantNext(t, g, test.want+i)
+			}
+			if _, err := n.Shard("orders").Delete(t.Context(), key); err != nil {
+				t.Fatal(err)
+			}
 		}
 	})
 }

@@ -52,6 +52,8 @@ func TestDisk_SetCapacity_Fills(t *testing.T) {
 		const capacity = 2 << 20
 		c := nodetest.New(t, 1, nil)
 		c.AwaitReady()
+		// The store flushes a minute after the bootstrap. So small a disk has no room to flush its records.
+		time.Sleep(2 * time.Minute)
 		c.Disk(0).SetCapacity(capacity)
 		value := make([]byte, 32<<10)
 		var err error

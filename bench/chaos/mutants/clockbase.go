@@ -19,8 +19,8 @@ func clockBaseMutants() []mutant {
 	}, {
 		name: "plan-overrides-clock-setting", pkg: bootstrap,
 		testPkg: scenarios, run: "TestTokensFromClock_MixedSettings", check: "want no cluster",
-		from: "p.FromClock() != b.rt.Config.TokensFromClock",
-		to:   "false",
+		from: "long == b.rt.Config.TokensFromClock",
+		to:   "long || !long",
 	}, {
 		name: "rollback-before-clock-base", pkg: datadir,
 		testPkg: datadir, run: "TestDir_Save_ClockGuard", check: "want a refusal",

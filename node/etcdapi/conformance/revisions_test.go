@@ -12,7 +12,7 @@ import (
 )
 
 // future is a revision that neither store reaches.
-const future = 1 << 40
+const future = 1 << 62
 
 // revisions has oarlock's revision for each of etcd's, starting with etcd's revision 1.
 type revisions []int64

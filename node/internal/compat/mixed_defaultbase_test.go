@@ -1,0 +1,60 @@
+//go:build integration
+
+package compat_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/compat/rig"
+	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
+)
+
+// A cluster that began at the clock's microseconds keeps its numbers, and repeats no ID, while it is
+// rolled back to the previous release and upgraded again.
+func TestMixed_DefaultBase_Rollback(t *testing.T) {
+	rig.Require(t)
+	tree, old := rig.BuildTree(t), rig.BuildRelease(t)
+	config, began := rig.Config{"Shards": 2}, uint64(time.Now().UnixMicro())
+	c := rig.New(t, 3, tree, config)
+	load, lastID := c.StartLoad(), began
+	for round, binary := range []string{old, tree} {
+		for i := range c.Len() {
+			// The first ID comes from the working tree, because the previous release would start at 1.
+			id := c.Must(i, protocol.Request{Op: "id", Key: "orders", Count: 1}).Number
+			if id <= lastID {
+				t.Errorf("node %d: got the ID %d after %d", i, id, lastID)
+			}
+			lastID = id
+			load.Restart(i, c.Stop, binary, config)
+			token := c.Must(i, protocol.Request{Op: "lock", Key: fmt.Sprint("round ", round, ", node ", i)}).Number
+			if token <= began || token > uint64(time.Now().UnixMicro()) {
+				t.Errorf("node %d: got the token %d, want one between %d and the clock", i, token, began)
+			}
+		}
+	}
+	load.Verify()
+}
+
+// The previous release accepts no default base, so a cluster that it helps to bootstrap begins at 1.
+func TestMixed_DefaultBase_Bootstrap(t *testing.T) {
+	rig.Require(t)
+	tree, old := rig.BuildTree(t), rig.BuildRelease(t)
+	// The node with the lowest UUID proposes. With two clusters, each release is likely to propose once.
+	for _, binaries := range [][]string{{tree, tree, old}, {old, old, tree}} {
+		c := rig.Stopped(t, len(binaries))
+		for i, binary := range binaries {
+			c.Start(i, binary, rig.Config{"Shards": 1})
+		}
+		c.AwaitReady()
+		for i := range c.Len() {
+			if base := c.Must(i, protocol.Request{Op: "base", Key: "k"}).Number; base != 0 {
+				t.Errorf("node %d: got the base %d, want 0", i, base)
+			}
+		}
+		for i := range c.Len() {
+			c.Kill(i)
+		}
+	}
+}
