@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/cluster/departure"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 )
@@ -53,7 +54,7 @@ func (n *Node) stopWhenRemoved(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*n.cfg.DrainTimeout)
 	defer cancel()
 	n.announceStop(departure.Closing)
-	if err := n.retire(ctx, stopWaits{}); err != nil {
+	if err := n.retire(bridge.WithoutReplacement(ctx), 0); err != nil {
 		n.rt.Log.Warn("removed from the cluster before all shards were handed over", "err", err)
 	}
 	if n.beginStop(StateRemoved, ErrRemoved) {

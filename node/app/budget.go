@@ -15,8 +15,6 @@ const (
 	maxDefaultTotal = 28 * time.Second
 	// stepTime is enough for a step that finds nothing to wait for.
 	stepTime = time.Second
-	// closeTime is what the node needs to end its sessions and leave.
-	closeTime = 3 * time.Second
 	// moveTime is what small replicas need to move.
 	moveTime = 3 * time.Second
 )
@@ -86,7 +84,7 @@ func (o *ServiceOptions) budget(c node.Config) (budget, error) {
 // needed returns the total with which requests get the drain time, and tasks then half as much again. The
 // delay counts in full although the hand-over overlaps it, because a request may arrive at its end.
 func (b budget) needed() time.Duration {
-	needed := b.delay + base.TaskStopTime(b.drain) + 2*stepTime + closeTime
+	needed := b.delay + base.TaskStopTime(b.drain) + 2*stepTime + base.LastStepsTime
 	if b.moves {
 		needed += moveTime
 	}
@@ -97,10 +95,10 @@ func (b budget) needed() time.Duration {
 // half of what exceeds the need, because users raise the total for large replicas.
 func (b budget) reserve() time.Duration {
 	if !b.moves {
-		return min(closeTime, b.total/4)
+		return min(base.LastStepsTime, b.total/4)
 	}
 	surplus := max(b.total-b.needed(), 0)
-	return min(closeTime+moveTime, b.total/3) + surplus/2
+	return min(base.LastStepsTime+moveTime, b.total/3) + surplus/2
 }
 
 // forHandOver returns the hand-over's part of the time that is left.

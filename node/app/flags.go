@@ -77,6 +77,7 @@ func (f *flags) applyDev(s *service.Service) (cleanUp func(), err error) {
 	c.Bootstrap = 1
 	c.Replicas = 1
 	c.Discover = nil
+	c.Ephemeral = false // No replacement comes, so the stop must not wait for one.
 	s.TrustLoopback = true
 	if c.Bind == "" {
 		c.Bind = "127.0.0.1:0"

@@ -11,19 +11,19 @@ import (
 	"github.com/oarlock/oarlock/node/app"
 )
 
-// An ephemeral service with the last copies waits for a replacement if its whole timeout is long, unless its
-// own error has stopped it.
+// An ephemeral service with the last copies waits for a replacement within the default timeout, unless
+// its own error has stopped it or it runs with --dev.
 func TestRun_WaitsForReplacement(t *testing.T) {
 	errWork := errors.New("the work has failed")
 	for name, tt := range map[string]struct {
-		timeout       string
+		dev           bool
 		signal, fails bool
 		wantWait      bool
 	}{
-		"Signal":           {timeout: "31s", signal: true, wantWait: true},
-		"ErrorAfterSignal": {timeout: "2m", signal: true, fails: true, wantWait: true},
-		"ShortTimeout":     {timeout: "30s", signal: true},
-		"OwnError":         {timeout: "2m", fails: true},
+		"Signal":           {signal: true, wantWait: true},
+		"ErrorAfterSignal": {signal: true, fails: true, wantWait: true},
+		"Dev":              {dev: true, signal: true},
+		"OwnError":         {fails: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -33,9 +33,13 @@ func TestRun_WaitsForReplacement(t *testing.T) {
 			defer stop()
 			ended := make(chan struct{})
 			closeNode := make(chan func() error, 1)
+			cluster := "--bind 127.0.0.1:0 --bootstrap 1 --replicas 1 --shards 2 --http 127.0.0.1:0 --listen 127.0.0.1:0 --dir " + t.TempDir()
+			if tt.dev {
+				cluster = dev
+			}
 			go func() { // Stops with the service.
 				defer close(ended)
-				args := strings.Fields(dev + " --ephemeral --shutdown-delay 2s --shutdown-timeout " + tt.timeout)
+				args := strings.Fields(cluster + " --ephemeral --shutdown-delay 2s")
 				err := app.Run(ctx, args, &app.Options{Stderr: &log}, func(ctx context.Context, a *app.App) error {
 					closeNode <- a.Node.Close
 					a.Go(func(context.Context) error {

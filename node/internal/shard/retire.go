@@ -15,6 +15,7 @@ import (
 // retirement records how far the node has come in giving up its shards.
 type retirement struct {
 	yielding atomic.Bool // the node owns a shard only if no node that stays can
+	canceled atomic.Bool // the node starts no callback, but still counts for quorums
 	retiring atomic.Bool // the node starts no callback, and must not be counted on for a quorum
 	overrun  atomic.Bool // callbacks have already outlived the drain timeout during this stop
 }
@@ -24,7 +25,8 @@ type SuccessorFunc func(*Local) uint64
 
 // NodeIsLeaving reports whether the ownership is about to be handed over because its node stops.
 func (o *Ownership) NodeIsLeaving() bool {
-	return o.retiring.Load() || o.yielding.Load() && !o.replica.lastResort.Load()
+	offered := o.yielding.Load() && !o.replica.lastResort.Load()
+	return offered || o.canceled.Load() || o.retiring.Load()
 }
 
 // Yield concurrently hands over the shards that a node that stays can take, and waits for their
@@ -76,6 +78,16 @@ func (o *Ownership) awaitNextClaim(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// CancelWork cancels the callbacks of all shards for good, and does not wait for them. The ownerships keep
+// serving reads and writes, and keep moving replicas.
+func (s *Set) CancelWork(ctx context.Context) {
+	s.canceled.Store(true)
+	_ = s.eachOwned(func(o *Ownership) error { // The function never fails.
+		o.cancelWork(ctx)
+		return nil
+	})
 }
 
 // Retire gives up all remaining shards for good. It calls lastWrites once the callbacks have

@@ -181,7 +181,7 @@ func (a *acquisition) run(ctx context.Context, op *fsmpb.Op) (*Grant, *fsmpb.Res
 		}
 		return nil, nil, err
 	}
-	return a.finishAcquire(res)
+	return a.finishAcquire(ctx, res)
 }
 
 // awaitUndone waits until everything that may have been done under a lost session has been undone.
@@ -197,7 +197,7 @@ func (a *acquisition) awaitUndone(ctx context.Context) bool {
 }
 
 // finishAcquire converts the operation's final result into a grant or an error.
-func (a *acquisition) finishAcquire(res *fsmpb.Result) (*Grant, *fsmpb.Result, error) {
+func (a *acquisition) finishAcquire(ctx context.Context, res *fsmpb.Result) (*Grant, *fsmpb.Result, error) {
 	if res.GetStatus() != fsmpb.Result_OK {
 		a.session.seqs.finish(a.seq)
 		if a.dedicatedSession {
@@ -206,7 +206,10 @@ func (a *acquisition) finishAcquire(res *fsmpb.Result) (*Grant, *fsmpb.Result, e
 		return a.handleRefusal(res)
 	}
 	now := a.session.rt.Clock.Now() // Read the clock once; it is a system call.
-	g := &Grant{session: a.session, seq: a.seq, kind: a.req.Op.GetKind(), name: a.req.Name, guards: a.guards, dedicatedSession: a.dedicatedSession, attempt: res.GetAttempt(), since: now}
+	g := &Grant{
+		session: a.session, seq: a.seq, kind: a.req.Op.GetKind(), name: a.req.Name, guards: a.guards,
+		dedicatedSession: a.dedicatedSession, ofProgram: !base.IsBackground(ctx), attempt: res.GetAttempt(), since: now,
+	}
 	if a.req.Op.GetGrace() > 0 {
 		g.graceNames = append([][]byte{a.req.Op.GetName()}, a.req.Op.GetNames()...)
 	}
@@ -226,6 +229,11 @@ func (a *acquisition) finishAcquire(res *fsmpb.Result) (*Grant, *fsmpb.Result, e
 		return nil, nil, errForceReleased
 	}
 	a.session.seqs.finish(a.seq)
+	// This check follows attach, so that a shutdown either waits for the grant or no caller gets the grant.
+	if a.session.rt.Retired.Load() {
+		g.releaseLater()
+		return nil, nil, base.ErrClosed
+	}
 	g.acknowledgeMaxHold()
 	return g, res, nil
 }

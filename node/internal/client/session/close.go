@@ -128,7 +128,7 @@ func (s *Session) expireLost(deadline time.Duration) {
 	}
 }
 
-// abandon closes the session of a node that is shutting down. Nothing has waited for the work under
+// abandon closes the session of a node that is shutting down. Work may still run under
 // its locks. So a lock with a Grace that was not released is lost, and its name stays closed for
 // the Grace, as if the holder had died.
 func (s *Session) abandon(ctx context.Context) error {

@@ -10,6 +10,7 @@
 //   - An acquisition that is abandoned is undone in the background, so nothing stays held without a
 //     handle.
 //   - Shutdown does not end a session under which a callback still runs. It is left to expire.
+//   - Shutdown waits until each grant of the program is released or DrainTimeout old.
 //   - A renewal extends a session only after the grants that its reply shows as ended have ended here.
 //
 // A Manager has a node's sessions with one shard, and each Grant is attached to a Session. The node's

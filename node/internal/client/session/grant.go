@@ -28,6 +28,7 @@ type Grant struct {
 	// grant depend on them.
 	guards           Guards
 	dedicatedSession bool          // the session is dedicated to this grant
+	ofProgram        bool          // the program has asked for the grant, and not the library
 	attempt          uint64        // attempt number of a job
 	since            time.Duration // when this node learned of the grant
 	revoked          syncx.Signal  // fires when the holder is asked to release

@@ -125,6 +125,22 @@ func (c *Coordinator) AwaitPeers(ctx context.Context, phase Phase) {
 	}
 }
 
+// AwaitLastWrites is AwaitPeers for the phase Done. It also gives the drain timeout to the peers that are
+// finishing their callbacks and the work under their locks, because that work needs quorums.
+func (c *Coordinator) AwaitLastWrites(ctx context.Context) {
+	c.AwaitPeers(ctx, Done)
+	ctx, cancel := base.BeforeLastSteps(ctx)
+	defer cancel()
+	ctx, stop := context.WithTimeout(ctx, c.rt.Config.DrainTimeout)
+	defer stop()
+	for {
+		peers := c.survey(ctx)
+		if peers.staying() > 0 || !peers.anyIn(Going) || !syncx.Sleep(ctx, pollInterval) {
+			return
+		}
+	}
+}
+
 // survey asks the running nodes that can have replicas, and the clients that are stopping.
 func (c *Coordinator) survey(ctx context.Context, alsoAsk ...string) survey {
 	return c.askMembers(ctx, func(m membership.Member) bool { return !m.NoReplicas || m.Leaves || slices.Contains(alsoAsk, m.ID) })
@@ -193,6 +209,16 @@ func (s survey) staying() (count int) {
 		}
 	}
 	return count
+}
+
+// anyIn reports whether a node is in the phase.
+func (s survey) anyIn(phase Phase) bool {
+	for _, p := range s {
+		if p.Phase == phase {
+			return true
+		}
+	}
+	return false
 }
 
 // reached reports whether all nodes have reached a phase.

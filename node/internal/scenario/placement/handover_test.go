@@ -66,7 +66,7 @@ func TestNode_HandOver(t *testing.T) {
 						_, err = n.Shard(key).RunOnce(t.Context(), key, nil, func(context.Context, *node.Run) ([]byte, error) { return nil, nil })
 						harness.WantErr(t, "run a job", err, nil)
 					}
-					harness.MustLock(t, n.ShardAt(1), n.Name())
+					harness.WantErr(t, "unlock", harness.MustLock(t, n.ShardAt(1), n.Name()).Unlock(t.Context()), nil)
 					f.stop(i)
 				})
 				if took := time.Since(began); took > 5*time.Second {

@@ -92,18 +92,61 @@ func TestShutdown_LastCopiesOfStoppedShards(t *testing.T) {
 	})
 }
 
-// If no replacement comes, the wait ends with the time for moves. It is short if the timeout is short or
-// missing, or if lasting disks have a quorum.
+// All ephemeral nodes stop with the 20 s that the default timeout leaves them. The replacements get the data,
+// and callbacks that no replacement takes over in time still have their drain timeout.
+func TestShutdown_DefaultTimeout(t *testing.T) {
+	const timeout, flush = 20 * time.Second, 9 * time.Second
+	for name, delay := range map[string]time.Duration{"After8s": 8 * time.Second, "After13s": 13 * time.Second, "Never": 0} {
+		t.Run(name, func(t *testing.T) {
+			o := &nodetest.Options{Shards: 2, Config: func(_ int, c *node.Config) { c.Ephemeral = true }}
+			harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
+				var running sync.WaitGroup
+				defer running.Wait()
+				old := c.Nodes()
+				for _, n := range old {
+					running.Go(func() { // Stops with the node.
+						_ = n.Own(t.Context(), nil, func(ctx context.Context, o node.Ownership) error {
+							<-ctx.Done()
+							time.Sleep(flush)
+							_, err := o.Shard().Guarded(o).Put(t.Context(), "flushed", nil, nil)
+							harness.WantErr(t, "flush", err, nil)
+							return nil
+						})
+					})
+				}
+				time.Sleep(10 * time.Second)
+				for i, n := range old {
+					running.Go(func() { // Stops with the timeout.
+						if err := n.Shutdown(harness.Within(t, timeout)); (err == nil) != (delay > 0) {
+							t.Errorf("node %d: got %v, want an error only without replacements", i, err)
+						}
+						c.Close(i)
+					})
+				}
+				if delay == 0 {
+					return
+				}
+				time.Sleep(delay)
+				added := []int{c.Add(nil), c.Add(nil), c.Add(nil)}
+				running.Wait()
+				_, err := c.Node(added[0]).ShardAt(1).Get(t.Context(), "flushed")
+				harness.WantErr(t, "read from a replacement", err, nil)
+			})
+		})
+	}
+}
+
+// If no replacement comes, the wait takes all but 3 s of the timeout. It is short if lasting disks have a quorum.
 func TestShutdown_NoReplacement(t *testing.T) {
 	for name, tt := range map[string]struct {
 		timeout  time.Duration
 		lasting  int
 		wantWait time.Duration
 	}{
-		"NoDeadline":      {wantWait: 3 * time.Second},
-		"ShortDeadline":   {timeout: 30 * time.Second, wantWait: 3 * time.Second},
-		"LongDeadline":    {timeout: 31 * time.Second, wantWait: 21 * time.Second},
-		"LastingMinority": {timeout: 40 * time.Second, lasting: 1, wantWait: 30 * time.Second},
+		"NoDeadline":      {wantWait: 20 * time.Second},
+		"ShortDeadline":   {timeout: 6 * time.Second, wantWait: 4 * time.Second},
+		"LongDeadline":    {timeout: 30 * time.Second, wantWait: 27 * time.Second},
+		"LastingMinority": {timeout: 40 * time.Second, lasting: 1, wantWait: 37 * time.Second},
 		"LastingQuorum":   {timeout: 40 * time.Second, lasting: 2, wantWait: 3 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -182,6 +182,7 @@ func TestShutdown_AllNodes(t *testing.T) {
 				for _, n := range f.Nodes() {
 					harness.MustLock(t, n.ShardAt(1), n.Name())
 				}
+				time.Sleep(f.Node(0).DrainTimeout()) // Shutdown would wait for newer locks.
 				if took := f.stop(harness.Others(f.Cluster)...); took > limit {
 					t.Errorf("the stop took %v, want at most %v", took, limit)
 				}

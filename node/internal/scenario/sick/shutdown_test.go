@@ -147,7 +147,7 @@ func TestNode_Shutdown_LastNodeRecordsTheJob(t *testing.T) {
 	})
 }
 
-// A lock in use at shutdown is free at once, or after its Grace if it has one, because nothing
+// An old lock is free at once after a shutdown, or after its Grace if it has one, because nothing
 // waited for the work under the lock.
 func TestNode_Shutdown_LocksInUse(t *testing.T) {
 	const grace = 10 * time.Second
@@ -160,6 +160,7 @@ func TestNode_Shutdown_LocksInUse(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		time.Sleep(c.Node(i).DrainTimeout())
 		began := time.Now()
 		c.Shutdown(i)
 		if _, err := other.TryLock(t.Context(), "plain", nil); err != nil {
@@ -193,6 +194,7 @@ func TestNode_Shutdown_ShardOutOfReach(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+				time.Sleep(c.Node(i).DrainTimeout()) // Shutdown would wait for a newer lock.
 				for _, k := range harness.Others(c, i) {
 					c.Reject(i, k)
 				}
@@ -212,6 +214,7 @@ func TestNode_Shutdown_ShardOutOfReach(t *testing.T) {
 func TestNode_Shutdown_NoMajorityLeft(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(time.Minute)}, func(t *testing.T, c *nodetest.Cluster) {
 		harness.MustLock(t, c.Node(2).ShardAt(1), "l")
+		time.Sleep(c.Node(2).DrainTimeout()) // Shutdown would wait for a newer lock.
 		c.Shutdown(0)
 		c.Shutdown(1)
 		time.Sleep(3 * time.Second) // until it has nothing to hand over

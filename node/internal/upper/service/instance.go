@@ -118,11 +118,10 @@ func (i *Instance) Shutdown(ctx context.Context, stopWork func(context.Context) 
 	if failure := n.Err(); failure != nil { // The other errors only follow from this one.
 		return errors.Join(failure, n.Close())
 	}
-	timeout := i.shutdownTimeout
 	if i.stoppedByFailure.Load() {
-		timeout = 0 // A failed process is restarted instead of replaced, so it must not wait for a replacement.
+		ctx = bridge.WithoutReplacement(ctx) // No process manager knows of the failure before the process ends.
 	}
-	return errors.Join(i.failure(), err, n.Shutdown(bridge.WithStopTimeout(ctx, timeout)))
+	return errors.Join(i.failure(), err, n.Shutdown(ctx))
 }
 
 // Fail stops the service, and makes err a part of Shutdown's result. It ignores nil, and errors that only
