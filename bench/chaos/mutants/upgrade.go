@@ -1,8 +1,9 @@
 package main
 
-// upgradeMutants break the rules that keep a rollback possible.
+// upgradeMutants break the rules that keep a rollback possible, and those of the migration of old shards.
 func upgradeMutants() []mutant {
 	const upgrade, scenarios = "node/internal/cluster/upgrade", "node/internal/scenario/upgrade"
+	const shard, compat = "node/internal/shard", "node/internal/compat"
 	const early = "has risen early"
 	return []mutant{{
 		name: "format-is-gossiped-during-wait", pkg: "node/internal/cluster/topology",
@@ -49,5 +50,20 @@ func upgradeMutants() []mutant {
 		testPkg: scenarios, run: "TestRecovery", check: early,
 		from: " && old.Epoch == k.Epoch",
 		to:   "",
+	}, {
+		name: "old-shard-serves", pkg: shard,
+		testPkg: compat, run: "TestMigration_PrecedesService", check: "serves without its raise",
+		from: "rep.migrate(ctx, token); err != nil",
+		to:   "rep.migrate(ctx, token); false && err != nil",
+	}, {
+		name: "migration-ignores-old-voter", pkg: shard,
+		testPkg: compat, run: "TestMigration_AwaitsOldVoter", check: "serves beside an old voter",
+		from: "rep.peers.CheckFormats(hosts)",
+		to:   "nil",
+	}, {
+		name: "migration-precedes-gossip", pkg: shard,
+		testPkg: compat, run: "TestMigration_AwaitsGossip", check: "before gossip knew",
+		from: "unknown && rep.peers.Age() < peer.Proven",
+		to:   "unknown && rep.peers.Age() < peer.Proven/1000",
 	}}
 }

@@ -153,7 +153,7 @@ func (r *Report) plan(now time.Time, o *RestoreOptions) error {
 		}
 	}
 	r.Plan = &wire.Plan{
-		Id: uuid.NewString(), Cluster: uuid.NewString(), Format: base.RestoreFormat,
+		Id: uuid.NewString(), Cluster: uuid.NewString(), Format: base.MinFormat,
 		Shards: uint32(old.Shards), Replicas: uint32(cmp.Or(o.Replicas, old.Replicas)),
 		Nodes: []string{node}, Proposer: node,
 		Restored: &wire.Restored{FromCluster: old.Cluster, Time: now.UnixNano(), Base: start},
