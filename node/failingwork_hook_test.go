@@ -2,5 +2,5 @@ package node
 
 import "github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 
-// StopReportingWork makes a node answer questions about its runs as release 0.6.0 does.
+// StopReportingWork makes a node give no reports about its runs.
 func StopReportingWork(n *Node) { n.topics.byName.Delete(work.Topic) }

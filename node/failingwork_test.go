@@ -13,7 +13,7 @@ import (
 )
 
 // Beside peers that report no successes, nothing moves or waits.
-func TestFailingWork_BesideOldPeers(t *testing.T) {
+func TestFailingWork_BesideSilentPeers(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
 		broken := c.AwaitOwner(1)
 		for i, n := range c.Nodes() {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
@@ -129,14 +130,13 @@ func TestStats_RenewalsCostNoEntries(t *testing.T) {
 // owner counts their loss, and so does the holder when it returns.
 func TestStats_SilentSessionsAreBatched(t *testing.T) {
 	const count = 200
-	t.Run("Owner", func(t *testing.T) { silenceSessions(t, 4, count, count+1) })
-	t.Run("Voters", func(t *testing.T) { silenceSessions(t, 5, count, 0) })
+	t.Run("Owner", func(t *testing.T) { silenceSessions(t, harness.OwnerRenews, count, count+1) })
+	t.Run("Voters", func(t *testing.T) { silenceSessions(t, harness.VotersRenew, count, 0) })
 }
 
-func silenceSessions(t *testing.T, format uint32, count int, wantCheckpointed uint64) {
+func silenceSessions(t *testing.T, renewals func(int, *env.Env), count int, wantCheckpointed uint64) {
 	const ttl = 3 * time.Second
-	config := func(_ int, c *node.Config) { c.SessionTTL, c.MaxFormat = ttl, format }
-	harness.Run(t, 3, &nodetest.Options{Config: config}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(ttl), Env: renewals}, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		caller := c.Add(func(c *node.Config) { c.NoReplicas = true })
 		n := c.Node(caller)

@@ -67,8 +67,7 @@ type setup struct {
 	partitions        int   // of the pool; zero selects the shard's owner
 	servers           []int // nil means the nodes with replicas
 	opts              Options
-	shards            int    // zero means one
-	format            uint32 // Config.MaxFormat
+	shards            int // zero means one
 }
 
 // A rig is a cluster in which node 0 owns shard 1. The last node makes the calls. The kind's
@@ -120,7 +119,7 @@ func (s setup) run(t *testing.T, f func(*testing.T, *rig)) {
 			e.Raft = &r.gate
 		}
 	}}
-	o.Shards, o.Config = max(s.shards, 1), func(_ int, c *node.Config) { c.MaxFormat, c.Logger = s.format, r.log.Logger(hclog.Warn) }
+	o.Shards, o.Config = max(s.shards, 1), func(_ int, c *node.Config) { c.Logger = r.log.Logger(hclog.Warn) }
 	harness.Run(t, len(r.members), o, func(t *testing.T, c *nodetest.Cluster) {
 		r.Cluster, r.t = c, t
 		c.AwaitSettled()

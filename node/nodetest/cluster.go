@@ -51,6 +51,9 @@ func New(t testing.TB, n int, o *Options) *Cluster {
 	if d.UpgradeWait < 0 {
 		t.Fatalf("nodetest.Options.UpgradeWait = %v: give a positive duration, or zero for 72 hours", d.UpgradeWait)
 	}
+	for i, format := range d.Formats {
+		requireFormat(t, fmt.Sprintf("nodetest.Options.Formats[%d]", i), format)
+	}
 	c := &Cluster{t: t, bubble: bubble(), o: d, hosts: map[string][]string{}, isolated: map[string]bool{}, dying: map[string]bool{}}
 	c.o.Secret, c.secret = nil, func() []byte { return d.Secret }
 	c.net = memnet.New(memnet.Options{Seed: d.Seed, Delay: d.Delay, Jitter: d.Jitter})

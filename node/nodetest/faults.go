@@ -85,8 +85,11 @@ func (c *Cluster) Reboot(i int) {
 
 // Binary simulates another binary for node i: from its next start, the node supports cluster format
 // versions up to format. A version above this build's adds no features, and exists only to test an
-// upgrade and its rollback; see Options.UpgradeWait.
+// upgrade and its rollback; see Options.UpgradeWait. Zero means this build's version, and a version below
+// 6 fails the test.
 func (c *Cluster) Binary(i int, format uint32) {
+	c.t.Helper()
+	requireFormat(c.t, "the format of Cluster.Binary", format)
 	m := c.member(i)
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -3,12 +3,10 @@
 package task_test
 
 import (
-	"context"
 	"testing"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
-	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 	"github.com/oarlock/oarlock/node/nodetest"
@@ -49,25 +47,6 @@ func TestPlacement_Canary(t *testing.T) {
 		if f.usesPerKey() {
 			t.Error("the placement still waits for a dead process")
 		}
-	})
-}
-
-// A process of release 0.6.0, which does not report its age, counts as older.
-func TestPlacement_BesideEarlierRelease(t *testing.T) {
-	withCluster(t, 1, &nodetest.Options{Shards: 1}, perKey, func(t *testing.T, f *fleet) {
-		harness.MustPut(t, f.Node(0).Shard(keyspace.TaskSets), keyspace.TaskSets+"tenants", "{}")
-		stop, err := f.Node(harness.AddClient(f.Cluster)).Answer(bridge.TaskTopic("tenants"), func(context.Context, string, []byte) ([]byte, error) {
-			return []byte(`{"tasks":null,"held":0,"failing":0,"states":{"stopping":0}}`), nil
-		})
-		must(t, err)
-		time.Sleep(time.Second)
-		f.start(0)
-		time.Sleep(5 * time.Second)
-		if f.usesPerKey() {
-			t.Error("the placement changed beside an old process")
-		}
-		stop()
-		f.Await("the change", harness.Throttle(f.usesPerKey))
 	})
 }
 

@@ -32,8 +32,6 @@ type fleet struct {
 	pool string // for the next start; empty for shards, or perKey
 	opts task.Options
 	work workFunc
-	// oldForwarding makes the nodes forward requests as release 0.5.0 does.
-	oldForwarding bool
 
 	mu        sync.Mutex // guards the fields below
 	instances map[int]*instance
@@ -138,9 +136,7 @@ func (f *fleet) open(i int) *instance {
 		}
 	}
 	f.t.Cleanup(func() { in.server.Close() })
-	if !f.oldForwarding {
-		n.ConfigureServer(in.server)
-	}
+	n.ConfigureServer(in.server)
 	go in.server.Serve(n.ForwardListener()) // Stops with the server.
 	f.mu.Lock()
 	defer f.mu.Unlock()

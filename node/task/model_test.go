@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// This file searches all interleavings of the rules in tokenlock.go, keylock.go and legacy.go, for one
+// This file searches all interleavings of the rules in tokenlock.go and keylock.go, for one
 // key. Each step is one entry or read of the key's shard. A hold or a lock can end at any time
 // without its node noticing, and a guarded write can be applied at any time after it was sent.
 
@@ -28,7 +28,6 @@ const (
 	stepReady                      // may start a run
 	stepRunning
 	stepLocked // has the key's lock
-	stepSealed // has yet to look for old workers
 	stepDetached
 )
 
@@ -47,32 +46,12 @@ func (n modelNode) guards() modelGuards {
 	return modelGuards{hold: n.hold, grant: n.grant}
 }
 
-type oldStep uint8
-
-const (
-	oldAbsent   oldStep = iota
-	oldHasGate          // has yet to read the gate's value
-	oldAdmitted         // starts the key as soon as it gets the hold
-)
-
-type unsealStep uint8
-
-const (
-	unsealIdle   unsealStep = iota
-	unsealRead              // has read the gate, which has not been written since
-	unsealListed            // has also found no lock
-)
-
 type modelState struct {
 	// The shard.
 	tokens, hold, lock uint8
 	grants             [modelTokens + 1]uint8 // by token, the hold under which a current grant was granted
-	sealed             bool
 
-	nodes   [2]modelNode
-	old     oldStep
-	oldHold uint8
-	unseal  unsealStep
+	nodes [2]modelNode
 
 	write    modelGuards // of the write that is on its way
 	writer   uint8       // the token of its run, or 0
@@ -103,9 +82,6 @@ func (s *modelState) violation() string {
 				valid = append(valid, n.grant)
 			}
 		}
-	}
-	if s.hold != 0 && s.hold == s.oldHold {
-		valid, all = append(valid, s.hold), append(all, s.hold)
 	}
 	switch {
 	case len(valid) > 1:
@@ -163,15 +139,7 @@ func (s *modelState) nodeMoves(i int, broken string, move modelMove) {
 		s.lock = s.mint()
 		n.lock = s.lock
 	})
-	advance("seal", stepLocked, stepSealed, true, func(s *modelState, _ *modelNode) {
-		s.sealed = broken != "Seal"
-		if broken != "UnsealIfUnchanged" {
-			s.unseal = unsealIdle
-		}
-	})
-	// An old worker may have come and gone, so the node must also find its hold valid afterwards.
-	noOldWorker := s.old == oldAbsent || broken == "FindOldWorkers"
-	advance("detach", stepSealed, stepDetached, noOldWorker && mayLock, nil)
+	advance("detach", stepLocked, stepDetached, true, nil)
 	move("write", n.step >= stepRunning, func(s *modelState) { s.write, s.writer = n.guards(), n.grant })
 	move("give up", n.step != stepIdle, func(s *modelState) { s.nodes[i] = modelNode{} })
 	move("new holder under the hold", n.step != stepIdle, func(s *modelState) {
@@ -184,21 +152,10 @@ func (s *modelState) moves(broken string, move modelMove) {
 		s.nodeMoves(i, broken, move)
 	}
 	move("hold ends", s.hold != 0, func(s *modelState) {
-		s.hold, s.oldHold = 0, 0
+		s.hold = 0
 		clear(s.grants[:]) // Grants guard nothing without their hold.
 	})
 	move("lock ends", s.lock != 0, func(s *modelState) { s.lock = 0 })
-	move("old worker takes the gate", s.old == oldAbsent, func(s *modelState) { s.old = oldHasGate })
-	move("old worker reads the gate", s.old == oldHasGate && !s.sealed, func(s *modelState) { s.old = oldAdmitted })
-	move("old worker leaves", s.old != oldAbsent, func(s *modelState) { s.old, s.oldHold = oldAbsent, 0 })
-	move("old worker starts", s.old == oldAdmitted && s.hold == 0 && s.tokens < modelTokens, func(s *modelState) {
-		s.hold = s.mint()
-		s.oldHold = s.hold
-		s.begin(s.hold)
-	})
-	move("read the seal", s.sealed && s.unseal == unsealIdle, func(s *modelState) { s.unseal = unsealRead })
-	move("list for the unseal", s.unseal == unsealRead && (s.lock == 0 || broken == "UnsealWithoutLocks"), func(s *modelState) { s.unseal = unsealListed })
-	move("unseal", s.unseal == unsealListed, func(s *modelState) { s.sealed, s.unseal = false, unsealIdle })
 }
 
 // searchModel returns the first violation with its shortest trace, or "", and the number of states.
@@ -249,15 +206,11 @@ func TestModel(t *testing.T) {
 	}
 	t.Log(states, "states")
 	for rule, want := range map[string]string{
-		"ListLocks":          "a superseded write is accepted",
-		"GuardLock":          "a superseded write is accepted",
-		"GuardGrant":         "an invalid run has the largest token",
-		"RenewGrant":         "a token does not rise",
-		"ReleaseGrants":      "a superseded write is accepted",
-		"Seal":               "two valid runs",
-		"FindOldWorkers":     "two valid runs",
-		"UnsealWithoutLocks": "two valid runs",
-		"UnsealIfUnchanged":  "two valid runs",
+		"ListLocks":     "a superseded write is accepted",
+		"GuardLock":     "two valid runs",
+		"GuardGrant":    "an invalid run has the largest token",
+		"RenewGrant":    "a token does not rise",
+		"ReleaseGrants": "a superseded write is accepted",
 	} {
 		if got, _ := searchModel(rule); !strings.HasPrefix(got, want) {
 			t.Errorf("without the rule %s: got %q, want %q", rule, got, want)

@@ -52,8 +52,8 @@ func promiseMutants() []mutant {
 	}, {
 		name: "memberships-split-promises", pkg: router,
 		testPkg: scenarios, run: "TestVoters_SplitMemberships", check: "kept by promises",
-		from: "if r.log == nil {",
-		to:   "if true {",
+		from: "p.PriorChange = r.log.GetPriorChange()",
+		to:   "p.PriorChange = 1<<64 - 1",
 	}, {
 		name: "holder-asks-only-layout", pkg: router,
 		testPkg: scenarios, run: "TestVoters_OutsideLayout", check: "kept by promises",
@@ -121,7 +121,7 @@ func promiseMutants() []mutant {
 		to:   "s.Hot = s.Hot || x.promised",
 	}, {
 		name: "holder-assumes-promises", pkg: "node/internal/client/session",
-		testPkg: scenarios, run: "TestVoters_Upgrade", check: "in format 4",
+		testPkg: scenarios, run: "TestVoters_Upgrade", check: "without promises",
 		from: "s.promised = slices.Contains(res.GetExists(), true)",
 		to:   "s.promised = true",
 	}, {

@@ -38,11 +38,6 @@ func reachMutants() []mutant {
 		from: " || s.grantList.Ended(uint64(g.hold.Token()))",
 		to:   "",
 	}, {
-		name: "old-holder-outlives-force", pkg: expiry,
-		testPkg: expiry, run: "TestPromises_RefuseUninformed", check: "after the release",
-		from: "needsOwner: true",
-		to:   "needsOwner: false",
-	}, {
 		name: "start-is-no-outage", pkg: expiry,
 		testPkg: scenarios, run: "TestOutage_RestartedVoters", check: "want the result of the first run",
 		from: "&Outages{led: now}",

@@ -84,8 +84,8 @@ func recoveryMutants() []mutant {
 	}, {
 		name: "recovery-ignores-disk-space", pkg: recovery,
 		testPkg: scenarios, run: "TestRecover_CopyNeedsRoom", check: "want a refusal",
-		from: "b.needs(c) < m.Room",
-		to:   "m.Room >= 0",
+		from: "b.needs(c) < b.measured[c.node].Room",
+		to:   "true",
 	}, {
 		name: "recovery-fills-disk", pkg: recovery,
 		testPkg: scenarios, run: "TestRecover_BackupNeedsRoom", check: "from a running node",

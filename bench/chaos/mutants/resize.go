@@ -10,7 +10,7 @@ func resizeMutants() []mutant {
 		to:   "int64(o.rt.Config.OwnerLease)",
 	}, {
 		name: "longer-ttl-is-not-logged", pkg: "node/internal/shard/expiry",
-		testPkg: scenarios, run: "TestSlowWorkers/Owner", check: "got the lock after",
+		testPkg: "node/internal/shard/expiry", run: "TestSessionTracker_OvertakenRenewal", check: "would not wait",
 		from: "owner.LoggedTTL(s.Session, x.ttl)",
 		to:   "s.TTL",
 	}, {

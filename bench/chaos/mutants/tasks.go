@@ -64,34 +64,9 @@ func taskMutants() []mutant {
 		from: "s.revision = revision",
 		to:   "",
 	}, {
-		name: "gate-is-not-sealed", pkg: task,
-		testPkg: task, run: "TestOldWorker_JoinsLater", check: "admits an old worker",
-		from: "[]byte(g.placement+sealSuffix)",
-		to:   "[]byte(g.placement)",
-	}, {
-		name: "seal-ends-early", pkg: task,
-		testPkg: task, run: "TestOldWorker_JoinsLater", check: "admits an old worker",
-		from: "len(locked) > 0",
-		to:   "len(locked) < 0",
-	}, {
-		name: "old-gate-holder-is-ignored", pkg: task,
-		testPkg: task, run: "TestOldWorker_HoldsGate", check: "Check beside an old worker",
-		from: "len(p.Value) == 0",
-		to:   "false",
-	}, {
-		name: "old-worker-is-ignored", pkg: task,
-		testPkg: task, run: "TestOldWorker_Registered", check: "did not wait",
-		from: "format < base.TaskKeysFormat",
-		to:   "format > base.TaskKeysFormat",
-	}, {
 		name: "old-write-ends-a-pause", pkg: "fsm",
 		testPkg: task, run: "TestSet_Pause/Shards", check: "paused keys, want",
 		from: "isTaskRecord(command.TxnOpKey(op))",
 		to:   "false",
-	}, {
-		name: "pause-precedes-shard-format", pkg: "node/internal/upper/taskstore",
-		testPkg: task, run: "TestOldFormat_PauseDuringRise", check: "ended the pause",
-		from: "s.n.Shard(key), base.TaskKeysFormat",
-		to:   "s.n.Shard(key), base.MinFormat",
 	}}
 }

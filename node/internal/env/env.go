@@ -55,6 +55,9 @@ type Env struct {
 	// MaxFormat is the newest cluster format version that this binary supports. Zero means the
 	// newest version that it was built with. Mixed-version tests set it.
 	MaxFormat uint32
+	// OwnerRenews makes this node's ownerships renew sessions themselves, instead of passing them to the
+	// voters. Tests use it to get the kind of session that shards stored before format 5.
+	OwnerRenews bool
 	// UpgradeWait is how long a new format waits. Zero means 72 hours.
 	UpgradeWait time.Duration
 	// SnapshotEntries is the number of entries between snapshots of a shard. Zero means 10,000.

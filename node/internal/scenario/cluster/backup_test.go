@@ -15,6 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
@@ -105,7 +106,7 @@ func TestBackup_Interrupted(t *testing.T) {
 // Without a quorum, only a stale backup works.
 func TestSalvage_LostQuorum(t *testing.T) {
 	var beforeStart func(vfs.FS)
-	o := &nodetest.Options{Shards: 2, Formats: []uint32{1, 1, 1}, Env: func(_ int, e *env.Env) {
+	o := &nodetest.Options{Shards: 2, Env: func(_ int, e *env.Env) {
 		if beforeStart != nil {
 			beforeStart(e.FS)
 		}
@@ -131,8 +132,8 @@ func TestSalvage_LostQuorum(t *testing.T) {
 			beforeStart = func(disk vfs.FS) {
 				before := tree(t, disk, dataDir)
 				info, err := node.Salvage(on(t, disk), dataDir, &file)
-				if err != nil || len(info.Warnings)+len(info.Missing) > 0 || info.Format != 1 {
-					t.Fatalf("salvage node %d: got %+v, %v, want all shards at format 1", i, info, err)
+				if err != nil || len(info.Warnings)+len(info.Missing) > 0 || info.Format != fsm.Version {
+					t.Fatalf("salvage node %d: got %+v, %v, want all shards at the current format", i, info, err)
 				}
 				wantInfo(t, file.Bytes(), info)
 				if !maps.Equal(before, tree(t, disk, dataDir)) {

@@ -21,7 +21,6 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
-	"github.com/oarlock/oarlock/node/nodetest"
 )
 
 // goldenBackup is the path of the golden backup of a file version, without its extension. The
@@ -47,10 +46,6 @@ func openRestored(t *testing.T, dir string) *node.Node {
 // The golden backup, which is of a cluster at format 1, restores onto a real disk. The restored
 // directory can be salvaged once its node has stopped, and is never overwritten.
 func TestRestore_Golden(t *testing.T) {
-	if _, err := os.Stat(goldenBackup + ".backup"); err != nil && os.Getenv("UPDATE_GOLDEN") != "" {
-		writeGoldenBackup(t)
-		return
-	}
 	t.Parallel()
 	ctx, dir := t.Context(), filepath.Join(t.TempDir(), "new", "data")
 	file := readGolden(t, ".backup")
@@ -85,31 +80,6 @@ func TestRestore_Golden(t *testing.T) {
 	_, err = node.Restore(ctx, second, readers(salvaged.Bytes()), nil)
 	must(t, err)
 	wantContents(t, openRestored(t, second), want)
-}
-
-func writeGoldenBackup(t *testing.T) {
-	harness.Run(t, 1, &nodetest.Options{Shards: 2, Formats: []uint32{1}}, func(t *testing.T, c *nodetest.Cluster) {
-		ctx, n := t.Context(), c.Node(0)
-		s := n.ShardAt(1)
-		harness.MustPut(t, s, "config/rate", "1")
-		harness.MustPut(t, s, "config/rate", "2")
-		harness.MustPut(t, n.ShardAt(2), "binary/\x00\xff", "\x00\x01\x02")
-		harness.MustPut(t, n.ShardAt(2), "empty", "")
-		_, err := s.Put(ctx, "timed", []byte("t"), &node.PutOptions{TTL: 24 * time.Hour})
-		must(t, err)
-		_, err = s.Put(ctx, "ephemeral", []byte("e"), &node.PutOptions{Ephemeral: true})
-		must(t, err)
-		harness.MustRun(t, s, "kept", &node.JobOptions{Keep: 48 * time.Hour})
-		time.Sleep(2 * time.Minute)
-		s.RunOnce(ctx, "done", nil, harness.JobResult("42 invoices"))
-		harness.MustLock(t, s, "lock")
-		s.RunOnce(ctx, "running", nil, func(context.Context, *node.Run) ([]byte, error) {
-			file, _ := mustBackup(t, n, nil)
-			must(t, os.WriteFile(goldenBackup+".backup", file, 0o644))
-			must(t, os.WriteFile(goldenBackup+".txt", []byte(strings.Join(contents(t, n), "\n")+"\n"), 0o644))
-			return nil, nil
-		})
-	})
 }
 
 // A restore that fails leaves nothing behind, whichever write to the disk fails. One that is killed

@@ -120,19 +120,14 @@ func TestSetReplicas_DropsLaggingReplicas(t *testing.T) {
 	})
 }
 
-// Bad numbers are refused, and so is any change while an older planner could undo it.
+// Bad numbers are refused.
 func TestSetReplicas_Refusals(t *testing.T) {
-	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{4}}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		c.AwaitReady()
 		n := c.Node(1)
 		for _, bad := range []int{-1, 0, 2, 9} {
 			wantError(t, fmt.Sprint(bad), n.SetReplicas(t.Context(), bad), node.ErrInvalid, "use 1, 3, 5 or 7")
 		}
-		wantError(t, "mixed cluster", n.SetReplicas(t.Context(), 5), node.ErrConflict, "upgrade all nodes")
-		c.Shutdown(0)
-		c.Binary(0, 0)
-		c.Restart(0)
-		c.AwaitSettled()
 		mustSetReplicas(t, n, 5)
 	})
 }

@@ -16,6 +16,9 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
+// upgradeWait replaces the 72 hours before format 7.
+const upgradeWait = 5 * time.Second
+
 // use performs one operation of each kind in shard 1 through node i.
 func use(t *testing.T, c *nodetest.Cluster, i int) {
 	t.Helper()
@@ -44,7 +47,7 @@ func use(t *testing.T, c *nodetest.Cluster, i int) {
 //
 // See https://github.com/hashicorp/consul/issues/2889.
 func TestUpgrade_MixedBinariesWork(t *testing.T) {
-	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 2, 1}}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, &nodetest.Options{UpgradeWait: upgradeWait, Formats: []uint32{6, 7, 6}}, func(t *testing.T, c *nodetest.Cluster) {
 		for owner := range 3 {
 			ctx, cancel := context.WithCancel(t.Context())
 			var wg sync.WaitGroup
@@ -64,7 +67,7 @@ func TestUpgrade_MixedBinariesWork(t *testing.T) {
 		// An old binary still opens every directory.
 		for i := range 3 {
 			c.Close(i)
-			c.Binary(i, 1)
+			c.Binary(i, 6)
 			c.Restart(i)
 			c.AwaitReady()
 		}
@@ -97,11 +100,11 @@ func TestUpgrade_UnknownOperationIsRefused(t *testing.T) {
 //
 // See https://github.com/etcd-io/etcd/issues/13514.
 func TestUpgrade_OldBinaryIsRefused(t *testing.T) {
-	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1}}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, &nodetest.Options{UpgradeWait: upgradeWait, Formats: []uint32{6, 6, 6}}, func(t *testing.T, c *nodetest.Cluster) {
 		use(t, c, 0)
 		for i := range 3 {
 			c.Shutdown(i)
-			c.Binary(i, 2)
+			c.Binary(i, 7)
 			c.Restart(i)
 			c.AwaitReady()
 			use(t, c, i)
@@ -110,12 +113,12 @@ func TestUpgrade_OldBinaryIsRefused(t *testing.T) {
 		for i := range 3 {
 			use(t, c, i)
 			c.Shutdown(i)
-			c.Binary(i, 1)
+			c.Binary(i, 6)
 			err := c.TryRestart(i)
 			if !errors.Is(err, node.ErrInvalid) || !strings.Contains(err.Error(), "newer binary") {
 				t.Fatalf("start of an old binary in node %d's directory: got %v, want ErrInvalid that asks for the newer binary", i, err)
 			}
-			c.Binary(i, 2)
+			c.Binary(i, 7)
 			c.Restart(i)
 			c.AwaitReady()
 			use(t, c, i)
@@ -128,7 +131,7 @@ func TestUpgrade_OldBinaryIsRefused(t *testing.T) {
 //
 // See https://github.com/etcd-io/etcd/issues/13514.
 func TestUpgrade_IgnoresRemovedNode(t *testing.T) {
-	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1}, Config: harness.ReplaceAfter(10 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, &nodetest.Options{UpgradeWait: upgradeWait, Formats: []uint32{6, 6, 6}, Config: harness.ReplaceAfter(10 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
 		dead := c.Node(2).ID()
 		c.Kill(2)
 		if err := c.Node(0).Remove(harness.Within(t, 30*time.Second), dead); err != nil {
@@ -136,13 +139,13 @@ func TestUpgrade_IgnoresRemovedNode(t *testing.T) {
 		}
 		for i := range 2 {
 			c.Close(i)
-			c.Binary(i, 2)
+			c.Binary(i, 7)
 			c.Restart(i)
 			c.AwaitReady()
 		}
 		time.Sleep(30 * time.Second) // until the cluster is raised
 		c.Close(0)
-		c.Binary(0, 1)
+		c.Binary(0, 6)
 		harness.WantErr(t, "start of an old binary", c.TryRestart(0), node.ErrInvalid)
 	})
 }
@@ -153,7 +156,7 @@ func TestUpgrade_IgnoresRemovedNode(t *testing.T) {
 // See https://github.com/etcd-io/etcd/issues/13514.
 func TestUpgrade_OldNodesAreDrained(t *testing.T) {
 	patient := func(_ int, c *node.Config) { c.ElectionTimeout = 2 * time.Second } // ten round trips
-	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1, 2, 2, 2}, Config: patient}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, &nodetest.Options{UpgradeWait: upgradeWait, Formats: []uint32{6, 6, 6, 7, 7, 7}, Config: patient}, func(t *testing.T, c *nodetest.Cluster) {
 		for range 3 {
 			i := c.Add(nil)
 			for old := range 3 {
@@ -177,10 +180,10 @@ func TestUpgrade_OldNodesAreDrained(t *testing.T) {
 //
 // See https://github.com/etcd-io/etcd/issues/13514.
 func TestUpgrade_OldBinaryJoins(t *testing.T) {
-	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1, 1}, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, &nodetest.Options{UpgradeWait: upgradeWait, Formats: []uint32{6, 6, 6, 6}, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
 		for i := range 3 {
 			c.Shutdown(i)
-			c.Binary(i, 2)
+			c.Binary(i, 7)
 			c.Restart(i)
 			c.AwaitReady()
 		}
@@ -198,7 +201,7 @@ func TestUpgrade_OldBinaryJoins(t *testing.T) {
 		harness.WantDrainError(t, c, 0, 20*time.Second, "start another")
 		use(t, c, i)
 		c.Shutdown(i)
-		c.Binary(i, 2)
+		c.Binary(i, 7)
 		c.Restart(i)
 		c.Await("replicas for the new binary", func() bool { return harness.HasReplicas(c, 0, id) })
 		harness.WantStatus(t, "the new binary", c.Node(i), "/readyz", http.StatusOK)
@@ -209,7 +212,7 @@ func TestUpgrade_OldBinaryJoins(t *testing.T) {
 //
 // See https://github.com/etcd-io/etcd/issues/13514.
 func TestUpgrade_OldNodeStaysReady(t *testing.T) {
-	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1, 1}}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, &nodetest.Options{UpgradeWait: upgradeWait, Formats: []uint32{6, 6, 6, 6}}, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.Add(nil)
 		if err := c.Node(i).Drain(harness.Within(t, 2*time.Minute)); err != nil {
 			t.Fatal(err)
@@ -217,7 +220,7 @@ func TestUpgrade_OldNodeStaysReady(t *testing.T) {
 		harness.WantStatus(t, "before", c.Node(i), "/readyz", http.StatusOK)
 		for k := range 3 {
 			c.Shutdown(k)
-			c.Binary(k, 2)
+			c.Binary(k, 7)
 			c.Restart(k)
 			c.AwaitReady()
 		}
@@ -231,21 +234,19 @@ func TestUpgrade_OldNodeStaysReady(t *testing.T) {
 //
 // See https://github.com/hashicorp/consul/issues/633.
 func TestUpgrade_OldBinaryStopsAtNewLog(t *testing.T) {
-	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1}}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, &nodetest.Options{UpgradeWait: upgradeWait, Formats: []uint32{6, 6, 6}}, func(t *testing.T, c *nodetest.Cluster) {
 		use(t, c, 0)
 		for i := range 3 {
 			c.Shutdown(i)
-			c.Binary(i, 2)
+			c.Binary(i, 7)
 			c.Restart(i)
 			c.AwaitReady()
-			if i == 2 {
-				c.Isolate(2) // the raise comes while it is cut off
-			}
 		}
+		c.Disk(2).Stall() // The node still agrees to the raise, but cannot store it.
+		c.Await("the raise", harness.Throttle(func() bool { return c.Node(0).Status().FormatInUse == 7 }))
 		c.Kill(2)
-		c.Heal()
-		time.Sleep(30 * time.Second)
-		c.Binary(2, 1)
+		c.Disk(2).Resume()
+		c.Binary(2, 6)
 		c.MayFail(2)
 		if err := c.TryRestart(2); err == nil {
 			n := c.Node(2)
@@ -262,7 +263,7 @@ func TestUpgrade_OldBinaryStopsAtNewLog(t *testing.T) {
 			harness.WantErr(t, "start of an old binary", err, node.ErrInvalid)
 		}
 		use(t, c, 0)
-		c.Binary(2, 2)
+		c.Binary(2, 7)
 		c.Restart(2)
 		c.AwaitReady()
 		use(t, c, 2)

@@ -26,8 +26,15 @@ type Gated struct {
 // RunGated is like Run, with a Gated cluster.
 func RunGated(t *testing.T, config func(int, *node.Config), f func(t *testing.T, h *Gated)) {
 	t.Helper()
+	RunGatedIn(t, func(int, *env.Env) {}, config, f)
+}
+
+// RunGatedIn is like RunGated, and lets setEnv modify each node's environment.
+func RunGatedIn(t *testing.T, setEnv func(int, *env.Env), config func(int, *node.Config), f func(t *testing.T, h *Gated)) {
+	t.Helper()
 	h := &Gated{}
 	o := &nodetest.Options{Config: config, Env: func(i int, e *env.Env) {
+		setEnv(i, e)
 		e.Raft = &h.Gates[i]
 		inspect := e.Inspect
 		e.Inspect = func(in env.Inspector) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
@@ -39,15 +40,15 @@ func (z *sizes) note(e *fsmpb.Entry) {
 // No entry except a release covers more than 256 sessions or exceeds 32
 // KiB. A put waits behind only a few such entries, and no session is lost early.
 func TestSession_Thousands(t *testing.T) {
-	t.Run("Owner", func(t *testing.T) { thousandsOfSessions(t, 4) })
-	t.Run("Voters", func(t *testing.T) { thousandsOfSessions(t, 5) })
+	t.Run("Owner", func(t *testing.T) { thousandsOfSessions(t, harness.OwnerRenews) })
+	t.Run("Voters", func(t *testing.T) { thousandsOfSessions(t, harness.VotersRenew) })
 }
 
-func thousandsOfSessions(t *testing.T, format uint32) {
+func thousandsOfSessions(t *testing.T, renewals func(int, *env.Env)) {
 	const ttl, workers = 10 * time.Second, 50
 	count := harness.UnderRace(5000, 500)
 	var z sizes
-	harness.RunGated(t, func(_ int, c *node.Config) { c.MaxFormat = format }, func(t *testing.T, h *harness.Gated) {
+	harness.RunGatedIn(t, renewals, nil, func(t *testing.T, h *harness.Gated) {
 		holder := harness.AddClient(h.Cluster)
 		owner := h.AwaitOwner(1)
 		s := h.Node(holder).ShardAt(1)

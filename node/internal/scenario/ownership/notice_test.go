@@ -13,13 +13,21 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// handOverKinds has the settings under which a handover uses each way to release the shard.
-var handOverKinds = map[string]func(int, *node.Config){
-	"Notice": func(int, *node.Config) {},
+// handOverKinds prepares a cluster under harness.OwnerRenews for each way to release shard 1.
+var handOverKinds = map[string]func(*testing.T, *nodetest.Cluster){
+	"Notice": func(*testing.T, *nodetest.Cluster) {},
 	"Entry":  releaseByEntry,
 }
 
-func releaseByEntry(_ int, c *node.Config) { c.MaxFormat = 4 }
+// releaseByEntry opens a session that outlasts the test. Under harness.OwnerRenews, its checkpoint makes
+// the owner of shard 1 log its release.
+func releaseByEntry(t *testing.T, c *nodetest.Cluster) {
+	t.Helper()
+	holder := harness.Others(c, c.AwaitOwner(1))[0]
+	if _, err := c.Node(holder).ShardAt(1).Session(t.Context(), 10*time.Minute); err != nil {
+		t.Fatal(err)
+	}
+}
 
 // timeShutdown calls prepare, shuts the owner of shard 1 down, and returns the time until the shard
 // has another owner.
@@ -56,13 +64,11 @@ func TestHandOver_Syncs(t *testing.T) {
 // A successor keeps its first lease even if the lease has time for only one confirmation.
 func TestHandOver_FirstLeaseAtLongRoundTrips(t *testing.T) {
 	const roundTrip = 245 * time.Millisecond // The claim takes two, and the lease covers three.
-	for kind, configure := range handOverKinds {
+	for kind, prepare := range handOverKinds {
 		t.Run(kind, func(t *testing.T) {
-			fixed := func(i int, c *node.Config) {
-				configure(i, c)
-				c.MaxOwnerLease = harness.OwnerLease
-			}
-			harness.Run(t, 3, &nodetest.Options{Config: fixed}, func(t *testing.T, c *nodetest.Cluster) {
+			fixed := func(_ int, c *node.Config) { c.MaxOwnerLease = harness.OwnerLease }
+			harness.Run(t, 3, &nodetest.Options{Config: fixed, Env: harness.OwnerRenews}, func(t *testing.T, c *nodetest.Cluster) {
+				prepare(t, c)
 				old := c.AwaitOwner(1)
 				for i := range c.Len() {
 					for _, k := range harness.Others(c, i) {

@@ -139,7 +139,8 @@ func TestClaim_LateOneIsNotCreditedToRetry(t *testing.T) {
 // A confirmation that is in flight when the ownership ends must revive nothing, because the next
 // owner does not wait for a released lease.
 func TestLease_NotRevivedByLateConfirmation(t *testing.T) {
-	harness.RunGated(t, releaseByEntry, func(t *testing.T, h *harness.Gated) {
+	harness.RunGatedIn(t, harness.OwnerRenews, nil, func(t *testing.T, h *harness.Gated) {
+		releaseByEntry(t, h.Cluster)
 		a := h.AwaitOwner(1)
 		n, o := h.Node(a), h.MustOwn(a)
 		confirmation, release := harness.NewBreakpoint(), harness.NewBreakpoint()
@@ -218,8 +219,7 @@ func TestLease_OfPreviousOwnerIsAwaited(t *testing.T) {
 // considers valid.
 func TestCheckpoint_InFlightForcesLoggedRenewal(t *testing.T) {
 	const ttl = 4 * time.Second
-	ownerRenews := func(_ int, c *node.Config) { c.SessionTTL, c.MaxFormat = ttl, 4 }
-	harness.RunGated(t, ownerRenews, func(t *testing.T, h *harness.Gated) {
+	harness.RunGatedIn(t, harness.OwnerRenews, harness.SessionTTL(ttl), func(t *testing.T, h *harness.Gated) {
 		a := h.AwaitOwner(1)
 		b, holder := (a+1)%3, (a+2)%3
 		l := harness.MustLock(t, h.Node(holder).ShardAt(1), "l")

@@ -163,25 +163,18 @@ func TestSleep_HangingWriteEndsTheLease(t *testing.T) {
 	})
 }
 
-// A group stays awake while a replica would not understand a roll call, or would miss its leader
-// between two calls.
+// A group stays awake while a replica would miss its leader between two roll calls.
 func TestSleep_NeedsEveryReplica(t *testing.T) {
-	for name, o := range map[string]*nodetest.Options{
-		"Format2": {Formats: []uint32{0, 0, 2}},
-		"ShortTimeout": {Config: func(i int, c *node.Config) {
-			if i == 2 {
-				c.ElectionTimeout = electionTimeout / 2
-			}
-		}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
-				c.PinOwner(1, 0)
-				time.Sleep(electionTimeout)
-				wantSleeping(t, c, 0, 4*time.Second)
-			})
-		})
+	shortTimeout := func(i int, c *node.Config) {
+		if i == 2 {
+			c.ElectionTimeout = electionTimeout / 2
+		}
 	}
+	harness.Run(t, 3, &nodetest.Options{Config: shortTimeout}, func(t *testing.T, c *nodetest.Cluster) {
+		c.PinOwner(1, 0)
+		time.Sleep(electionTimeout)
+		wantSleeping(t, c, 0, 4*time.Second)
+	})
 }
 
 // A sleeping shard does not wait for the stall timeout when another shard's write blocks its Raft

@@ -94,10 +94,11 @@ func TestHungDisk_OwnerIsReplaced(t *testing.T) {
 
 // A node that shuts down passes over a successor whose idle disk hangs.
 func TestHungDisk_SuccessorIsSkipped(t *testing.T) {
-	for kind, configure := range handOverKinds {
+	for kind, prepare := range handOverKinds {
 		for other, name := range []string{"First", "Second"} {
 			t.Run(kind+name, func(t *testing.T) {
-				harness.Run(t, 3, &nodetest.Options{Config: configure}, func(t *testing.T, c *nodetest.Cluster) {
+				harness.Run(t, 3, &nodetest.Options{Env: harness.OwnerRenews}, func(t *testing.T, c *nodetest.Cluster) {
+					prepare(t, c)
 					took := timeShutdown(t, c, func(owner int) {
 						// The order of the replicas decides the successor, and differs between clusters.
 						id := c.Node(owner).Status().Shards[1].Replicas[1+other]

@@ -91,22 +91,21 @@ func TestSession_Close_ManyRecords(t *testing.T) {
 }
 
 // The history of a large record stays near its limit in bytes, which is a setting or else a share of
-// the volume. That holds at format 1 too, and for the changes from before an owner's time.
+// the volume. That holds also for the changes from before an owner's time.
 func TestConfig_HistoryBytes(t *testing.T) {
 	const size, limit = 64 << 10, 1 << 20
 	for name, x := range map[string]struct {
-		format  uint32
 		setting int64
 		volume  uint64
-	}{"Setting": {2, limit, 64 << 30}, "Format1": {1, limit, 64 << 30}, "Volume": {2, 0, 8 * 6 * limit}} {
-		o := &nodetest.Options{Shards: 1, Config: func(_ int, c *node.Config) { c.MaxFormat, c.HistoryBytes = x.format, x.setting }}
+	}{"Setting": {limit, 64 << 30}, "Volume": {0, 8 * 6 * limit}} {
+		o := &nodetest.Options{Shards: 1, Config: func(_ int, c *node.Config) { c.HistoryBytes = x.setting }}
 		if x.setting == 0 {
 			o.Shards = 5
 		}
 		t.Run(name, func(t *testing.T) {
 			harness.Run(t, 1, o, func(t *testing.T, c *nodetest.Cluster) {
 				c.Disk(0).SetCapacity(x.volume)
-				want := limit / size * int(x.format) / 2 // format 1 keeps two values for each change
+				const want = limit / size
 				expect := func(step string, least, most int) {
 					t.Helper()
 					n := 0

@@ -208,14 +208,13 @@ func TestOwnership_LargeValuesBesideStuckShards(t *testing.T) {
 // While its large writes wait for the network budget, a shard keeps its sessions, opens new ones
 // and can be handed over.
 func TestOwnership_LargeValuesWithoutRoom(t *testing.T) {
-	t.Run("Owner", func(t *testing.T) { largeValuesWithoutRoom(t, 4) })
-	t.Run("Voters", func(t *testing.T) { largeValuesWithoutRoom(t, 5) })
+	t.Run("Owner", func(t *testing.T) { largeValuesWithoutRoom(t, harness.OwnerRenews) })
+	t.Run("Voters", func(t *testing.T) { largeValuesWithoutRoom(t, harness.VotersRenew) })
 }
 
-func largeValuesWithoutRoom(t *testing.T, format uint32) {
+func largeValuesWithoutRoom(t *testing.T, renewals func(int, *env.Env)) {
 	const ttl = 2 * time.Second
-	config := func(_ int, c *node.Config) { c.SessionTTL, c.MaxFormat = ttl, format }
-	harness.Run(t, 3, &nodetest.Options{Config: config}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(ttl), Env: renewals}, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.AwaitOwner(1)
 		owner, other := c.Node(i), c.Node(harness.Others(c, i)[0])
 		l := harness.MustLock(t, other.ShardAt(1), "lock")

@@ -209,18 +209,15 @@ func TestSlowFromTheStart(t *testing.T) {
 	})
 }
 
-// A value that the user has set stays fixed, and so does the TTL while the format lacks its entry.
-// MaxOwnerLease limits the others.
+// A value that the user has set stays fixed. MaxOwnerLease limits the others.
 func TestTimeoutBounds(t *testing.T) {
 	for name, x := range map[string]struct {
 		set                  func(*node.Config)
 		election, lease, ttl time.Duration
 	}{
-		"Election":         {func(c *node.Config) { c.ElectionTimeout = 2 * sec }, 2 * sec, 1600 * ms, 10 * sec},
-		"TTL":              {func(c *node.Config) { c.SessionTTL = 6 * sec }, 3 * sec, 2400 * ms, 6 * sec},
-		"Ceiling":          {func(c *node.Config) { c.MaxOwnerLease = 2 * sec }, 2500 * ms, 2 * sec, 5 * sec},
-		"CeilingInFormat4": {func(c *node.Config) { c.MaxOwnerLease, c.MaxFormat = 2*sec, 4 }, 2500 * ms, 2 * sec, 8 * sec},
-		"Format3":          {func(c *node.Config) { c.MaxFormat = 3 }, 3 * sec, 2400 * ms, 5 * sec},
+		"Election": {func(c *node.Config) { c.ElectionTimeout = 2 * sec }, 2 * sec, 1600 * ms, 10 * sec},
+		"TTL":      {func(c *node.Config) { c.SessionTTL = 6 * sec }, 3 * sec, 2400 * ms, 6 * sec},
+		"Ceiling":  {func(c *node.Config) { c.MaxOwnerLease = 2 * sec }, 2500 * ms, 2 * sec, 5 * sec},
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Run(t, 3, &nodetest.Options{Config: func(_ int, c *node.Config) { x.set(c) }}, func(t *testing.T, c *nodetest.Cluster) {
@@ -245,12 +242,8 @@ func TestTimeoutBounds(t *testing.T) {
 // The slow workers of a pool get longer sessions although most clients and all replicas are fast. A
 // successor waits for the longer session, also after a failover.
 func TestSlowWorkers(t *testing.T) {
-	t.Run("Owner", func(t *testing.T) { slowWorkers(t, 4, 400*ms, 15*sec) })
-	t.Run("Voters", func(t *testing.T) { slowWorkers(t, 5, 750*ms, 9*sec) })
-}
-
-func slowWorkers(t *testing.T, format uint32, delay, wantTTL time.Duration) {
-	o := &nodetest.Options{NoReplicas: 5, Config: func(_ int, c *node.Config) { c.MaxFormat = format }}
+	const delay, wantTTL = 750 * ms, 9 * sec
+	o := &nodetest.Options{NoReplicas: 5}
 	harness.Run(t, 8, o, func(t *testing.T, c *nodetest.Cluster) {
 		s := &service{Cluster: c, t: t, units: map[string]*unit{}}
 		t.Cleanup(s.running.Wait)
