@@ -14,7 +14,7 @@ import (
 const rolloutOverlap = 10 * time.Minute
 
 // steadyWorkers returns the members that are up and have run Own for a minute. It omits younger workers,
-// so that a start or a rollout causes no warning, and nodes of release 0.8.0 or earlier.
+// so that a start or a rollout causes no warning.
 func (n *Node) steadyWorkers(members []MemberHealth) (workers []MemberHealth) {
 	for _, m := range members {
 		if record, _ := n.peers.Gossip.Member(m.ID); record.SteadyWorker && m.Up {

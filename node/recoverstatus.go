@@ -6,7 +6,7 @@ import "time"
 type RecoveredShard struct {
 	Shard int       `json:"shard"`         // 0 is the system shard
 	Time  time.Time `json:"time,omitzero"` // of the recovery
-	// From is [ShardRecovery.From], or "" if that is unknown, as after a recovery by release 0.6.0.
+	// From is [ShardRecovery.From], or "" if that is unknown.
 	From string `json:"from,omitempty"`
 	// DataTime is the date of the backup, or of the copy's last write. Jobs that completed after that date
 	// may be missing. It is zero if it is unknown, or if the shard started empty.

@@ -39,8 +39,7 @@ type VerifyReport struct {
 	// majority of a shard agrees, it lists all compared nodes of that shard. Problems has the details.
 	Damaged  []string `json:"damaged,omitempty"`
 	Problems []string `json:"problems,omitempty"`
-	// Skipped says what could not be checked, such as a replica that lags, is absent, or runs a release
-	// before 0.8.0.
+	// Skipped says what could not be checked, such as a replica that lags or is absent.
 	Skipped []string `json:"skipped,omitempty"`
 }
 

@@ -47,7 +47,7 @@ type reply struct {
 	Running, Started int64
 	Heap, Stack      float64
 	Delays           []float64     // from Put to the start, or of first requests, in milliseconds
-	CPU              time.Duration // of the process so far; 0 from release 0.5.0
+	CPU              time.Duration // of the process so far
 	Changes          []change      // since the last stepMoves
 }
 

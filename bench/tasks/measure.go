@@ -81,9 +81,7 @@ func (c *cluster) measureStart() {
 	after := c.ask(stepMemory, c.Running()...)
 	c.out.add("heap of a task, KiB", (after.Heap-before.Heap)/1024/tasks)
 	c.out.add("stack of a task, KiB", (after.Stack-before.Stack)/1024/tasks)
-	if cpu > 0 {
-		c.out.add("CPU to start a task, µs", float64(cpu.Microseconds())/tasks)
-	}
+	c.out.add("CPU to start a task, µs", float64(cpu.Microseconds())/tasks)
 }
 
 // measureMoves lets a child take a step, and times the pauses of the keys that move.

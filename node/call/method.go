@@ -121,7 +121,7 @@ func (m Method[Req, Resp]) adapt(t *call.Target, fn func(context.Context, string
 //   - Done, if the error is nil or wraps an [*Error]. The handler has run.
 //   - Not done otherwise. The handler has not run and will not. The error matches node.ErrNoQuorum,
 //     node.ErrOverloaded, node.ErrInvalid, node.ErrTooLarge or node.ErrClosed. If the owner lacks the
-//     method, it also matches [ErrNoHandler], or errors.ErrUnsupported if the owner runs release 0.2.0.
+//     method, it also matches [ErrNoHandler].
 //
 // A handler may make calls with its context. Such a call does not wait for a handover, and fails
 // with [ErrDraining] instead.

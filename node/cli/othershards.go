@@ -9,7 +9,7 @@ import (
 )
 
 // hintTimeout limits a request that only serves a warning. Errors of such requests are ignored: the token
-// may not allow reads, or the node may run an older release.
+// may not allow reads.
 const hintTimeout = 2 * time.Second
 
 // created reports whether a put has created its record.

@@ -18,8 +18,8 @@ Each node verifies the checksums of its tables. The replicas of each shard then
 compare their contents. The cluster does the same once a day. The check repairs
 nothing, and has no time limit unless --timeout is given.
 
-The exit code is 2 if damage was found. Replicas that lag, are absent or run an
-older release are listed as not checked, and do not change the exit code.`,
+The exit code is 2 if damage was found. Replicas that lag or are absent are
+listed as not checked, and do not change the exit code.`,
 	}, func(r *run) error {
 		report, err := r.verify()
 		if err != nil {

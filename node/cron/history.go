@@ -50,9 +50,7 @@ type historyEntry struct {
 	Error     string        `json:"error,omitzero"`
 }
 
-// History returns the last 10 attempts of a schedule, newest first. They are recorded from cluster
-// format 3 on, and a node of release 0.2.0 clears them whenever it changes the schedule's record.
-// Errors are those of Get.
+// History returns the last 10 attempts of a schedule, newest first. Errors are those of Get.
 func History(ctx context.Context, n *node.Node, name string) ([]Attempt, error) {
 	var attempts []Attempt
 	err := administer(n, "get the history of", name, func(s store) error {

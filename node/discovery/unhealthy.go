@@ -38,8 +38,7 @@ type UnhealthyInstance struct {
 
 // Unhealthy returns the instances that are not listed, with the reasons, by service name and sorted
 // by address. It asks every live node, takes at most 2 s and needs no quorum. If a node does not
-// answer, Unhealthy returns the other nodes' instances and the first error. Nodes of release 0.2.0
-// report nothing.
+// answer, Unhealthy returns the other nodes' instances and the first error.
 func Unhealthy(ctx context.Context, n *node.Node) (map[string][]UnhealthyInstance, error) {
 	if err := validateNode(n); err != nil {
 		return nil, fmt.Errorf("list unhealthy instances: %w", err)
@@ -65,7 +64,7 @@ func askHealthTable(ctx context.Context, n *node.Node, m node.Member) (instances
 	if err == nil {
 		err = json.Unmarshal(answer, &instances)
 	}
-	if err != nil && !errors.Is(err, node.ErrNotFound) && !errors.Is(err, errors.ErrUnsupported) {
+	if err != nil && !errors.Is(err, node.ErrNotFound) {
 		return nil, fmt.Errorf("list the unhealthy instances of node %q: %w", m.Name, err)
 	}
 	return instances, nil

@@ -113,7 +113,7 @@ func (o *Operation[Req, Resp]) CallWithID(ctx context.Context, key, id string, r
 // or an operator calls [Discard]. The handler can give up by the count in [Entity.Message].
 //
 // After an error nothing is sent, and the handler should return the error. It matches
-// node.ErrOverloaded if the backlog is full, errors.ErrUnsupported before cluster format 4,
+// node.ErrOverloaded if the backlog is full,
 // node.ErrTooLarge, node.ErrBadValue or the error of ctx. Outside a handler it is node.ErrInvalid.
 func (o *Operation[Req, Resp]) Send(ctx context.Context, key string, request Req) error {
 	body, err := o.encode(key, request)

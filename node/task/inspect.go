@@ -52,7 +52,7 @@ func (s *localSet) answer(_ context.Context, _ string, question []byte) ([]byte,
 func (s *localSet) ask(ctx context.Context, id string, q bridge.TaskQuestion) (a bridge.TaskAnswer, _ error) {
 	question, _ := json.Marshal(q) // Bytes and integers always encode.
 	answer, err := s.n.Ask(ctx, id, bridge.TaskTopic(s.name), question)
-	if errors.Is(err, node.ErrNotFound) || errors.Is(err, errors.ErrUnsupported) {
+	if errors.Is(err, node.ErrNotFound) {
 		return bridge.TaskAnswer{NotRunning: true}, nil
 	}
 	if err == nil {

@@ -23,7 +23,7 @@ import (
 type registration struct {
 	Session node.Token `json:"session"`
 	Leaving bool       `json:"leaving,omitempty"` // the node's keys should move away
-	// Restriction is set while the tasks fail on the node. Planners up to release 0.6.0 ignore it.
+	// Restriction is set while the tasks fail on the node.
 	Restriction assign.Restriction `json:"restriction,omitzero"`
 }
 

@@ -47,7 +47,7 @@ type TaskAnswer struct {
 	States   map[string]int `json:"states,omitempty"`
 	// NotRunning means that the node has opened the set, but does not run it.
 	NotRunning bool `json:"not_running,omitempty"`
-	// Candidacy is how long the node has campaigned in the set's election. Releases up to 0.6.0 omit it.
+	// Candidacy is how long the node has campaigned in the set's election. It is nil if the node does not campaign.
 	Candidacy *time.Duration `json:"candidacy,omitempty"`
 }
 

@@ -29,7 +29,7 @@ type BackupRequest struct {
 	Cursor uint64                 `protobuf:"fixed64,3,opt,name=cursor,proto3" json:"cursor,omitempty"` // 0 opens a cursor
 	Stale  bool                   `protobuf:"varint,4,opt,name=stale,proto3" json:"stale,omitempty"`    // open it without asking a quorum
 	Close  bool                   `protobuf:"varint,5,opt,name=close,proto3" json:"close,omitempty"`
-	// If not 0, open no cursor if the replica's doubt_level is at least this. Releases up to 0.8.0 ignore it.
+	// If not 0, open no cursor if the replica's doubt_level is at least this.
 	RefusedDoubt  uint32 `protobuf:"varint,6,opt,name=refused_doubt,json=refusedDoubt,proto3" json:"refused_doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

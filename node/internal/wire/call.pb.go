@@ -210,7 +210,7 @@ type CallReply struct {
 	Declared      [][]byte               `protobuf:"bytes,3,rep,name=declared,proto3" json:"declared,omitempty"`    // the texts of the declared errors that the handler's error matches
 	Hint          string                 `protobuf:"bytes,4,opt,name=hint,proto3" json:"hint,omitempty"`            // the node that probably holds the key
 	Closing       bool                   `protobuf:"varint,5,opt,name=closing,proto3" json:"closing,omitempty"`     // the callee is about to close its port, and must get no more calls
-	Relayed       bool                   `protobuf:"varint,6,opt,name=relayed,proto3" json:"relayed,omitempty"`     // the reply is from the node in relay_to, a field that release 0.3.0 ignores
+	Relayed       bool                   `protobuf:"varint,6,opt,name=relayed,proto3" json:"relayed,omitempty"`     // the reply is from the node in relay_to
 	Transient     bool                   `protobuf:"varint,7,opt,name=transient,proto3" json:"transient,omitempty"` // the handler's error describes the cluster or a timeout
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

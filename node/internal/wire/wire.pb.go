@@ -31,7 +31,7 @@ const (
 	Outcome_NOT_OWNER           Outcome = 2 // nothing was done here
 	Outcome_UNKNOWN             Outcome = 3 // proposed, and not known what came of it: ask again with the same (session, seq)
 	Outcome_NO_SPACE            Outcome = 4 // nothing was done here: the owner's disk is nearly full
-	Outcome_OVERLOADED          Outcome = 5 // nothing was done here: the owner's queue is full; 0.1.0 treats it like NOT_OWNER
+	Outcome_OVERLOADED          Outcome = 5 // nothing was done here: the owner's queue is full
 )
 
 // Enum value maps for Outcome.
@@ -81,14 +81,13 @@ func (Outcome) EnumDescriptor() ([]byte, []int) {
 	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{0}
 }
 
-// Releases before format 5 send AT_OWNER, and treat every kind as AT_OWNER.
 type RenewRequest_Kind int32
 
 const (
 	RenewRequest_AT_OWNER              RenewRequest_Kind = 0
 	RenewRequest_AT_VOTER              RenewRequest_Kind = 1   // the receiver makes its own promises
-	RenewRequest_DELEGATED             RenewRequest_Kind = 2   // the receiver asks the voters on the holder's behalf; sent by 0.5.0
-	RenewRequest_DELEGATED_WITH_GRANTS RenewRequest_Kind = 100 // likewise, but refused by 0.5.0, which would drop the voters' grant lists
+	RenewRequest_DELEGATED             RenewRequest_Kind = 2   // unused
+	RenewRequest_DELEGATED_WITH_GRANTS RenewRequest_Kind = 100 // the receiver asks the voters on the holder's behalf
 )
 
 // Enum value maps for RenewRequest_Kind.
@@ -301,7 +300,7 @@ type OwnerRequest struct {
 	Ask           isOwnerRequest_Ask `protobuf_oneof:"ask"`
 	Seen          uint64             `protobuf:"varint,16,opt,name=seen,proto3" json:"seen,omitempty"`                               // the answer is not to be from before this revision: a watch of the asker has told of it, or the user named it, and there may be none such yet
 	AsksVoters    bool               `protobuf:"varint,20,opt,name=asks_voters,json=asksVoters,proto3" json:"asks_voters,omitempty"` // with OpenSession: the holder can renew the session at the voters
-	LastRelay     bool               `protobuf:"varint,100,opt,name=last_relay,json=lastRelay,proto3" json:"last_relay,omitempty"`   // with relay: the receiver may pass it only to the owner, as 0.5.0 always does
+	LastRelay     bool               `protobuf:"varint,100,opt,name=last_relay,json=lastRelay,proto3" json:"last_relay,omitempty"`   // with relay: the receiver may pass it only to the owner
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -990,7 +989,7 @@ type Read struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	At            uint64                 `protobuf:"varint,2,opt,name=at,proto3" json:"at,omitempty"`          // as it was at that revision, 0: now
-	Updater       string                 `protobuf:"bytes,3,opt,name=updater,proto3" json:"updater,omitempty"` // the node whose Update reads; up to 0.8.0, an owner ignores it
+	Updater       string                 `protobuf:"bytes,3,opt,name=updater,proto3" json:"updater,omitempty"` // the node whose Update reads
 	Yields        bool                   `protobuf:"varint,4,opt,name=yields,proto3" json:"yields,omitempty"`  // with updater: answer once the turns of other nodes have ended
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1131,7 +1130,7 @@ type ListRecords struct {
 	Limit         uint32                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	KeysOnly      bool                   `protobuf:"varint,5,opt,name=keys_only,json=keysOnly,proto3" json:"keys_only,omitempty"`
 	Reverse       bool                   `protobuf:"varint,6,opt,name=reverse,proto3" json:"reverse,omitempty"` // the last ones first
-	Count         bool                   `protobuf:"varint,135,opt,name=count,proto3" json:"count,omitempty"`   // count the whole range; unknown to 0.5.0
+	Count         bool                   `protobuf:"varint,135,opt,name=count,proto3" json:"count,omitempty"`   // count the whole range
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1221,7 +1220,7 @@ type RecordsPage struct {
 	Records       []*fsmpb.Record        `protobuf:"bytes,2,rep,name=records,proto3" json:"records,omitempty"`
 	More          bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	Compacted     uint64                 `protobuf:"varint,4,opt,name=compacted,proto3" json:"compacted,omitempty"`
-	Count         uint64                 `protobuf:"varint,135,opt,name=count,proto3" json:"count,omitempty"` // of the whole range, if asked for; 0.5.0 leaves it zero
+	Count         uint64                 `protobuf:"varint,135,opt,name=count,proto3" json:"count,omitempty"` // of the whole range, if asked for
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1563,8 +1562,8 @@ type Identity struct {
 	Lagging       []string               `protobuf:"bytes,9,rep,name=lagging,proto3" json:"lagging,omitempty"`                                  // nodes whose voters do not follow the log
 	Recent        bool                   `protobuf:"varint,10,opt,name=recent,proto3" json:"recent,omitempty"`                                  // the ownership is so new that a healthy voter may still be lagging
 	RecoveryBase  uint64                 `protobuf:"varint,120,opt,name=recovery_base,json=recoveryBase,proto3" json:"recovery_base,omitempty"` // see Recovery
-	Format        uint32                 `protobuf:"varint,11,opt,name=format,proto3" json:"format,omitempty"`                                  // of the shard; 0.5.0 leaves it zero
-	Unattended    bool                   `protobuf:"varint,12,opt,name=unattended,proto3" json:"unattended,omitempty"`                          // the owner has started no callback of Own for a minute; 0.8.0 leaves it false
+	Format        uint32                 `protobuf:"varint,11,opt,name=format,proto3" json:"format,omitempty"`                                  // of the shard
+	Unattended    bool                   `protobuf:"varint,12,opt,name=unattended,proto3" json:"unattended,omitempty"`                          // the owner has started no callback of Own for a minute
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2071,7 +2070,7 @@ type Listen struct {
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`    // whose sessions
 	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"` // token of the ownership that the cursor belongs to; 0: none
 	Cursor        uint64                 `protobuf:"varint,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	Only          []*Await               `protobuf:"bytes,4,rep,name=only,proto3" json:"only,omitempty"`      // if set, a resync may leave out the grants of other operations; 0.1.0 does not
+	Only          []*Await               `protobuf:"bytes,4,rep,name=only,proto3" json:"only,omitempty"`      // if set, a resync may leave out the grants of other operations
 	Newest        uint64                 `protobuf:"varint,5,opt,name=newest,proto3" json:"newest,omitempty"` // the highest token of the grants that the caller asks about
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3114,7 +3113,7 @@ type VoterState struct {
 	Replica       uint64                 `protobuf:"varint,2,opt,name=replica,proto3" json:"replica,omitempty"`
 	Change        uint64                 `protobuf:"varint,3,opt,name=change,proto3" json:"change,omitempty"`            // ID of the last membership change
 	Voters        uint32                 `protobuf:"varint,4,opt,name=voters,proto3" json:"voters,omitempty"`            // number of voters after that change
-	Members       []uint64               `protobuf:"varint,100,rep,packed,name=members,proto3" json:"members,omitempty"` // those voters; 0.5.0 sends none
+	Members       []uint64               `protobuf:"varint,100,rep,packed,name=members,proto3" json:"members,omitempty"` // those voters
 	Committed     uint64                 `protobuf:"varint,101,opt,name=committed,proto3" json:"committed,omitempty"`    // the membership includes all changes up to this index
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3468,8 +3467,8 @@ type ChangesRequest struct {
 	Skip          uint32                 `protobuf:"varint,5,opt,name=skip,proto3" json:"skip,omitempty"` // so many of its changes are known
 	KeysOnly      bool                   `protobuf:"varint,6,opt,name=keys_only,json=keysOnly,proto3" json:"keys_only,omitempty"`
 	Wait          int64                  `protobuf:"varint,7,opt,name=wait,proto3" json:"wait,omitempty"`   // nanoseconds to wait for the first one
-	Relay         bool                   `protobuf:"varint,8,opt,name=relay,proto3" json:"relay,omitempty"` // a node without a replica in sync may pass it on, once; 0.1.0 does not
-	Limit         uint32                 `protobuf:"varint,9,opt,name=limit,proto3" json:"limit,omitempty"` // if not 0, end the page with the revision of so many changes; releases up to 0.9.0 ignore it
+	Relay         bool                   `protobuf:"varint,8,opt,name=relay,proto3" json:"relay,omitempty"` // a node without a replica in sync may pass it on, once
+	Limit         uint32                 `protobuf:"varint,9,opt,name=limit,proto3" json:"limit,omitempty"` // if not 0, end the page with the revision of so many changes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3631,7 +3630,7 @@ type Plan struct {
 	Sets          []*ReplicaSet          `protobuf:"bytes,7,rep,name=sets,proto3" json:"sets,omitempty"`   // by shard, from 0 on
 	Proposer      string                 `protobuf:"bytes,8,opt,name=proposer,proto3" json:"proposer,omitempty"`
 	Layout        []*ReplicaSet          `protobuf:"bytes,9,rep,name=layout,proto3" json:"layout,omitempty"`      // by shard: the last known placement of its replicas; empty until the cluster is bootstrapped
-	Restored      *Restored              `protobuf:"bytes,10,opt,name=restored,proto3" json:"restored,omitempty"` // set if the cluster was restored from a backup; since format 2
+	Restored      *Restored              `protobuf:"bytes,10,opt,name=restored,proto3" json:"restored,omitempty"` // set if the cluster was restored from a backup
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3820,7 +3819,7 @@ type ReplicaSet struct {
 	Generation      uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`                                  // rises with each change, 0: as bootstrapped
 	Next            uint64                 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`                                              // the least id that no replica of the shard has had, 0: that of the first one that joins
 	Leaving         []*Replica             `protobuf:"bytes,4,rep,name=leaving,proto3" json:"leaving,omitempty"`                                         // former replicas: they vote until the new ones have caught up, and may stay if those never do
-	ReplicasSetting uint32                 `protobuf:"varint,5,opt,name=replicas_setting,json=replicasSetting,proto3" json:"replicas_setting,omitempty"` // in the system shard's set: overrides Plan.replicas unless 0; since format 5
+	ReplicasSetting uint32                 `protobuf:"varint,5,opt,name=replicas_setting,json=replicasSetting,proto3" json:"replicas_setting,omitempty"` // in the system shard's set: overrides Plan.replicas unless 0
 	Recovery        *Recovery              `protobuf:"bytes,120,opt,name=recovery,proto3" json:"recovery,omitempty"`                                     // set if the shard was recovered; since format 6
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache

@@ -200,7 +200,7 @@ func (p *peers) finish(t task, acked uint64, err error) (broke bool) {
 
 func seemsUp(m node.Member) bool { return m.State == node.MemberAlive || m.State == node.MemberSuspect }
 
-// isAbsent reports whether err means that a member has not opened the value, or is too old to.
+// isAbsent reports whether err means that a member has not opened the value.
 func isAbsent(err error) bool {
-	return errors.Is(err, node.ErrNotFound) || errors.Is(err, errors.ErrUnsupported)
+	return errors.Is(err, node.ErrNotFound)
 }

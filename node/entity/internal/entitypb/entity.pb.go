@@ -84,9 +84,8 @@ type Record struct {
 	Wake    int64                  `protobuf:"varint,3,opt,name=wake,proto3" json:"wake,omitempty"` // the time of the record's entry in the alarm index, or 0
 	Callers []*Caller              `protobuf:"bytes,4,rep,name=callers,proto3" json:"callers,omitempty"`
 	// Results expire by a clock that counts milliseconds from the start of the writer's tenure.
-	Tenure  uint64 `protobuf:"fixed64,5,opt,name=tenure,proto3" json:"tenure,omitempty"`
-	Written int64  `protobuf:"varint,6,opt,name=written,proto3" json:"written,omitempty"`
-	// The fields below need cluster format 4. Release 0.3.0 keeps them as unknown fields.
+	Tenure        uint64    `protobuf:"fixed64,5,opt,name=tenure,proto3" json:"tenure,omitempty"`
+	Written       int64     `protobuf:"varint,6,opt,name=written,proto3" json:"written,omitempty"`
 	Receipts      []*Origin `protobuf:"bytes,7,rep,name=receipts,proto3" json:"receipts,omitempty"`                               // messages that have taken effect, and may still be in their outboxes
 	Forgotten     int64     `protobuf:"varint,8,opt,name=forgotten,proto3" json:"forgotten,omitempty"`                            // the largest Origin.sent of all receipts that were removed
 	AlarmCall     []byte    `protobuf:"bytes,9,opt,name=alarm_call,json=alarmCall,proto3" json:"alarm_call,omitempty"`            // identifies the last call with an idempotency key that set an alarm
@@ -662,7 +661,7 @@ type Request struct {
 	Runs           []uint64 `protobuf:"fixed64,10,rep,packed,name=runs,proto3" json:"runs,omitempty"`  // identifies those runs of their handlers
 	Detached       bool     `protobuf:"varint,11,opt,name=detached,proto3" json:"detached,omitempty"`  // one of them has removed its deadline, and probably does not wait
 	Cause          *Origin  `protobuf:"bytes,12,opt,name=cause,proto3" json:"cause,omitempty"`         // the alarm or message that repeats this call until it completes
-	// A delivery has messages of one sender, in order. It has no operation, so release 0.3.0 refuses it.
+	// A delivery has messages of one sender, in order. It has no operation.
 	Messages      []*Message `protobuf:"bytes,13,rep,name=messages,proto3" json:"messages,omitempty"`
 	Verify        bool       `protobuf:"varint,14,opt,name=verify,proto3" json:"verify,omitempty"` // the messages may have been discarded
 	unknownFields protoimpl.UnknownFields

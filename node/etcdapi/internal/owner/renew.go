@@ -19,7 +19,7 @@ const (
 // A renewer gets renewals to the owner even during a handover. A handover admits no calls while it
 // waits for the shard's callbacks, which may take longer than a TTL. A renewal whose call waits is
 // therefore also sent with node.Node.Ask. The call remains the usual way, because it finds a path
-// around broken links, and an owner of release 0.6.0 knows no other.
+// around broken links.
 type renewer struct {
 	service *Service
 	topic   string

@@ -44,9 +44,7 @@ func openMembers(n *node.Node, k *store.Keyspace) (_ *members, err error) {
 // answer takes the URLs of the asking node, and returns those of this node.
 func (m *members) answer(_ context.Context, from string, question []byte) ([]byte, error) {
 	m.mu.Lock()
-	if _, known := m.urls[from]; !known || len(question) > 0 { // Release 0.6.0 asks without its URLs.
-		m.urls[from] = strings.Fields(string(question))
-	}
+	m.urls[from] = strings.Fields(string(question))
 	m.mu.Unlock()
 	return m.ownURLs(), nil
 }

@@ -50,7 +50,7 @@ type field struct {
 
 	numbered   bool // a value is given by its number
 	zero       bool // one of those numbers is 0
-	extended   bool // the field uses syntax that release 0.2.0 refused
+	extended   bool // the field uses syntax that schedules of format 2 cannot have
 	unevenStep int  // a step over the whole field that does not divide it
 }
 

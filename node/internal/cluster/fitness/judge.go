@@ -200,7 +200,7 @@ func (j *judge) compare(r Reason, l *probedLink, now time.Time) (better, ok bool
 		return !l.full, l.sameRole
 	case r == l.unfit && r != Network, l.unfit == Busy:
 		return false, true // The peer may be better only because this node has its load.
-	case v == nil: // An earlier release gives its shards away after two expired leases too.
+	case v == nil: // Nothing is known of the peer, but two expired leases are reason enough to leave.
 		return true, r == Leases
 	}
 	own := j.delaysOf(r, now, v.Period)

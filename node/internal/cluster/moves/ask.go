@@ -122,7 +122,7 @@ func (r *Recorder) entryOf(ctx context.Context, s selector) Entry {
 	return e
 }
 
-// ask puts a question to a node. It returns errors.ErrUnsupported if the node's release records no moves.
+// ask puts a question to a node. It returns errors.ErrUnsupported if the node does not record moves yet.
 func (r *Recorder) ask(ctx context.Context, node string, q question) (answer, error) {
 	if node == r.rt.ID.Node {
 		return r.answer(ctx, q), nil

@@ -10,8 +10,8 @@
 //  3. The new holder logs the change, and adds it to its next segment.
 //
 // A segment is an immutable record of the system shard with many entries. Thousands of moves thus cost
-// one write, writers never conflict, and release 0.6.0, which lists that whole shard every second, sees
-// few records. Segments have no session and no TTL, because both would keep an idle shard writing.
+// one write, and writers never conflict. Segments have no session and no TTL, because both would keep an
+// idle shard writing.
 //
 // The history lacks these changes:
 //

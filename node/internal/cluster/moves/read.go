@@ -25,7 +25,7 @@ func (r *Recorder) Stored(ctx context.Context, subjects ...Subject) (Entries, er
 }
 
 // Recent returns the latest entry that a node has in memory for each subject. That includes the beginning
-// of its last hold, however old. A node of an earlier release has no entries.
+// of its last hold, however old. A node that is still starting has no entries.
 func (r *Recorder) Recent(ctx context.Context, node string, subjects ...Subject) (Entries, error) {
 	return r.recent(ctx, node, math.MaxUint64, subjects...)
 }

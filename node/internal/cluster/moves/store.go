@@ -55,7 +55,7 @@ func restartJournal() journal {
 	return journal{name: "restarts", limit: 1 << 20, maxPause: 15 * time.Minute, onlyLatest: true}
 }
 
-// A store keeps the segments. The writers enforce the size, because the shard's owner may run release 0.6.0.
+// A store keeps the segments. The writers enforce the size.
 type store struct{ system SystemShard }
 
 // append stores a segment under a unique ID. It can be repeated after an error.

@@ -147,7 +147,7 @@ func (s *Service) learnFrom(ctx context.Context, node string) (restartAnswer, bo
 	pong := &wire.AskReply{}
 	running := s.Peers.CallAddrBriefly(ctx, addr, wire.MethodAsk, ping, pong) == nil
 	var led []int
-	if json.Unmarshal(pong.GetBody(), &led) != nil { // Release 0.6.0 sends no body.
+	if json.Unmarshal(pong.GetBody(), &led) != nil { // A peer that does not run sends no body.
 		led = nil
 	}
 

@@ -26,8 +26,8 @@ func (s *Shard) current(stored *wire.ReplicaSet) *wire.ReplicaSet {
 	return stored
 }
 
-// supersedes reports whether next replaces old. A client of release 0.5.0 drops the description of a
-// recovery when it stores a layout, so a complete layout replaces what that client passes on.
+// supersedes reports whether next replaces old. A layout that a client of format 5 has stored lacks
+// the description of its recovery, so the complete layout replaces it.
 func supersedes(next, old *wire.ReplicaSet) bool {
 	if next.GetGeneration() == old.GetGeneration() {
 		return next.GetRecovery() != nil && old.GetRecovery() == nil

@@ -13,7 +13,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/shard"
 )
 
-// recordKey is the key of the timers in the system shard. Older releases ignore and preserve it.
+// recordKey is the key of the timers in the system shard.
 const recordKey = "upgrade"
 
 // The next owner loses the time since the last save. Saves are more frequent early in an ownership, so

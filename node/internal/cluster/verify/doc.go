@@ -10,5 +10,5 @@
 //     Each node reports those that it runs.
 //
 // Hashing reads through the database, where a damaged table would fail the node. Only nodes whose scrub
-// has just passed are therefore compared. Older releases do not answer, and ignore the record.
+// has just passed are therefore compared.
 package verify

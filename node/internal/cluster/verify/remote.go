@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
@@ -32,12 +31,7 @@ type remoteJob struct {
 func (j *remoteJob) running() bool { return j.Result == nil }
 
 func (j *remoteJob) fail(err error) {
-	switch {
-	case errors.Is(err, base.ErrNotFound), errors.Is(err, errors.ErrUnsupported):
-		j.Result = &result{Err: "its release does not have this check"}
-	default:
-		j.Result = &result{Err: err.Error()}
-	}
+	j.Result = &result{Err: err.Error()}
 }
 
 func (s *Service) ask(ctx context.Context, node string, q question) (a answer, err error) {

@@ -15,8 +15,8 @@ const (
 	frameBatch byte = iota + 1
 	framePing
 	frameChunk
-	frameRollCall       // since format 3
-	frameRollCallAnswer // since format 3
+	frameRollCall
+	frameRollCallAnswer
 )
 
 // What a receiver answers, in single bytes.

@@ -7,7 +7,7 @@ import pb "github.com/lni/dragonboat/v4/raftpb"
 // random key, which tells such entries apart.
 //
 // An append therefore carries the key of the entry that precedes it, and a vote names the voter's last
-// entry. Both use fields that dragonboat ignores in these messages, and so do older releases.
+// entry. Both use fields that dragonboat ignores in these messages.
 
 // NamedEntry returns the entry of the sender's log that an append or a vote names, without its command.
 // The key is zero if the entry is not a proposal. A vote's key is exact, but an append may omit the key.

@@ -13,8 +13,7 @@ import (
 )
 
 // A RollCall asks a node to confirm the sender's leadership of many groups at once. The answer
-// repeats the RollCall with the calls for which the node's replica is present. Only nodes that
-// support format 3 understand it.
+// repeats the RollCall with the calls for which the node's replica is present.
 type RollCall struct {
 	Began    time.Duration // on the caller's lease clock
 	Interval time.Duration // until the next roll call

@@ -10,8 +10,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
 )
 
-// This file serves the sessions that only the owner renews: those of holders up to release 0.4.0, and all
-// sessions before base.PromiseFormat. See "Renewals at the owner" in docs/internals/protocol.md.
+// This file serves the sessions that only the owner renews. A shard stores such sessions from before format 5
+// until they expire or pass to the voters. See "Renewals at the owner" in docs/internals/protocol.md.
 
 // grantLocked renews a session.
 func (r *sessionTracker) grantLocked(s *trackedSession, x *renewal, how owner.How, now time.Duration) {

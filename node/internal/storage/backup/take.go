@@ -177,8 +177,7 @@ func (t *Taker) openNewest(ctx context.Context, local *shard.Local, accepted sha
 }
 
 // sources returns the nodes that may have a replica of the shard: this node first, and nodes that
-// seem to be down last. Nodes with problems come in between, because release 0.8.0 announces damage only
-// as a problem.
+// seem to be down last. Nodes with problems come in between, because their copies may be damaged.
 func (t *Taker) sources(local *shard.Local) []string {
 	var first, troubled, last []string
 	self := t.Runtime.ID.Node

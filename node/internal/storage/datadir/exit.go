@@ -2,8 +2,8 @@ package datadir
 
 import "fmt"
 
-// An Exit says how a process of the node ends. It names the incarnation, because release 0.6.0 preserves
-// the field without updating it.
+// An Exit says how a process of the node ends. It names the incarnation, because a stored Exit may
+// be that of an earlier process.
 type Exit struct {
 	Incarnation string `json:"incarnation"`
 	Graceful    bool   `json:"graceful,omitempty"`

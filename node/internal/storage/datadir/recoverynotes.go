@@ -7,8 +7,8 @@ import (
 )
 
 // RecoveryNotes has the facts about past recoveries that the layouts do not carry. Members exchange and
-// merge these notes. Any note may be missing, because release 0.6.0 takes none. The maps and their
-// slices are never changed in place.
+// merge these notes. Any note may be missing, because not every stored recovery has notes. The maps
+// and their slices are never changed in place.
 type RecoveryNotes struct {
 	// Addresses has the last addresses of each expelled node. The survivors may have known different ones.
 	Addresses map[string][]string `json:"addresses,omitempty"`

@@ -6,7 +6,6 @@
 // next change overwrites that name, so a restart also has its own record for nodes that lag behind.
 //
 // A pause is stored twice. The pause record decides, and is a condition of every write. The task's own
-// record repeats the pause as a prefix of its value. One watch thus sees all changes in order, and
-// release 0.5.0, which cannot decode such a value, does not start the task. Package fsm keeps the prefix
-// when that release writes the record, so every transaction here must have a condition.
+// record repeats the pause as a prefix of its value. One watch thus sees all changes in order. Package
+// fsm keeps the prefix in a transaction without a condition, so every transaction here must have one.
 package taskstore
