@@ -116,7 +116,8 @@ func (l *Limiter) Allow(ctx context.Context, key string, n int) (Result, error) 
 }
 
 // Wait blocks until it has taken n tokens from the bucket of key. The callers on one node are served
-// in order, and nodes get about the same number of turns.
+// in order. Nodes take turns, and the node that has waited longest comes first. A node gets fewer turns
+// if its round trip to the owner takes longer than the time between two tokens.
 //
 // Wait has no default deadline. Without an owner it applies [Options.Fallback], or keeps waiting. It
 // returns the cause of ctx, [ErrTooManyKeys], [node.ErrClosed], or [node.ErrInvalid] if n is negative

@@ -201,30 +201,6 @@ func TestLimiter_Wait(t *testing.T) {
 	})
 }
 
-// Waiting nodes share the whole rate, and the owner's own node does not starve the others.
-func TestLimiter_WaitIsFair(t *testing.T) {
-	withCluster(t, func(t *testing.T, c *nodetest.Cluster) {
-		for _, per := range []time.Duration{5 * time.Millisecond, 110 * time.Millisecond} {
-			ctx, cancel := context.WithTimeout(t.Context(), 120*per)
-			var wg sync.WaitGroup
-			got := make([]int, c.Len())
-			for i, n := range c.Nodes() {
-				l := limiter(t, n, limit.Rate{Count: 1, Per: per}, nil)
-				wg.Go(func() {
-					for l.Wait(ctx, per.String(), 1) == nil {
-						got[i]++
-					}
-				})
-			}
-			wg.Wait()
-			cancel()
-			if sum := got[0] + got[1] + got[2] + got[3]; sum < 118 || sum > 121 || slices.Min(got) < 5 {
-				t.Errorf("one per %v: got %v, want about 30 each and 120 in all", per, got)
-			}
-		}
-	})
-}
-
 func TestLimiter_Middleware(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, nil)

@@ -107,7 +107,9 @@ func (l *Limiter) takeShared(ctx context.Context, key string, q request) (decisi
 		return d, nil
 	}
 	copyID := q.id.Under(l.variant)
-	if d, ok := sh.refused.refuses(copyID, q, s.rt.Clock); ok {
+	// Only Wait asks maxAhead ahead, at a time that allows for the request's journey. The copy would still
+	// refuse then.
+	if d, ok := sh.refused.refuses(copyID, q, s.rt.Clock); ok && q.ahead < maxAhead {
 		return d, nil
 	}
 	take := sh.route.take
