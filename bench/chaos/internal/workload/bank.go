@@ -1,5 +1,3 @@
-//go:build !before0.4.0
-
 package workload
 
 import (
@@ -48,8 +46,8 @@ func banks(c *Client) {
 		var last transfer
 		c.Loop(name, 500*time.Millisecond, func(ctx context.Context) bool {
 			b := opened.Load()
-			if old := c.N.ClusterFormat() < 4; old || b == nil {
-				return old
+			if b == nil {
+				return false
 			}
 			ctx, cancel := context.WithTimeout(ctx, ledgerTimeout)
 			defer cancel()

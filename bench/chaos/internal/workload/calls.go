@@ -1,5 +1,3 @@
-//go:build !before0.3.0
-
 package workload
 
 import (

@@ -1,5 +1,3 @@
-//go:build !before0.2.0
-
 package workload
 
 import (

@@ -1,5 +1,3 @@
-//go:build !before0.3.0
-
 package workload
 
 import (
@@ -61,9 +59,6 @@ func entities(c *Client) {
 				<-opened
 				if ledgers == nil {
 					return false
-				}
-				if partitions == 0 && c.N.ClusterFormat() < 3 { // The shard's owner may run an older release.
-					return true
 				}
 				l, ok := ledgers.Call(ctx, key, rand.IntN(4) > 0)
 				if ok {

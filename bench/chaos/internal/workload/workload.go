@@ -1,16 +1,13 @@
 // Package workload is the load that runs inside every node's process, in real and in virtual time.
 // It records what it sees and judges nothing.
 //
-// The package is also compiled against releases. A workload that needs an API that no release has
-// belongs in a file that the build tag "released" excludes, and in the list in unreleased.go. Tags
-// such as "before0.3.0" and files such as since030.go do the same for the API of a release.
+// The package is also compiled against the previous release, so it may use only the API of that release.
 package workload
 
 import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -46,7 +43,10 @@ type Client struct {
 
 // All returns the workloads that run by default.
 func All() []func(*Client) {
-	return slices.Concat([]func(*Client){membership, terms, registers, watches, owners, locks, jobs, Forwarding}, since020(), since030(), since040(), since050(), unreleased())
+	return []func(*Client){
+		membership, terms, registers, watches, owners, locks, jobs, Forwarding,
+		pools, schedules, Cursors, Discovery, Calls, entities, banks, tasks, verifications,
+	}
 }
 
 // Run runs all workloads until ctx ends.

@@ -1,5 +1,3 @@
-//go:build !before0.6.0
-
 package workload
 
 import (
@@ -11,8 +9,8 @@ import (
 	"github.com/oarlock/oarlock/node/task"
 )
 
-// setNewOptions sets the options that need the API of release 0.6.0.
-func setNewOptions(o *task.Options, p placement) {
+// setPlacement sets the options of a placement without a pool.
+func setPlacement(o *task.Options, p placement) {
 	switch p {
 	case perKey:
 		o.PerKey = true
@@ -25,8 +23,8 @@ func setNewOptions(o *task.Options, p placement) {
 	}
 }
 
-// controlsOf returns the changes that need the API of release 0.6.0. A fault can leave a key paused until
-// a later change.
+// controlsOf returns the controls that keep a key's value. A fault can leave a key paused until a
+// later change.
 func controlsOf(set *task.Set[int]) []taskControl {
 	pauseBriefly := func(ctx context.Context, key string) error {
 		err := set.Pause(ctx, key)

@@ -1,5 +1,3 @@
-//go:build !released
-
 package workload
 
 import (
@@ -9,9 +7,6 @@ import (
 
 	"github.com/oarlock/oarlock/bench/chaos/internal/history"
 )
-
-// unreleased returns the workloads that need an API that no release has.
-func unreleased() []func(*Client) { return []func(*Client){verifications} }
 
 // verifications scrubs and compares the replicas again and again. No fault of the lab is damage.
 func verifications(c *Client) {

@@ -1,5 +1,0 @@
-//go:build released
-
-package workload
-
-func unreleased() []func(*Client) { return nil }
