@@ -7,6 +7,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
 	"github.com/oarlock/oarlock/node/internal/client/session"
 )
@@ -48,12 +49,13 @@ func checkName(what, name string) error {
 
 // acquire obtains a grant. A result that is neither OK nor an error common to all requests, such as
 // a job that is already done, is returned unchanged and without a grant.
-func (s *Shard) acquire(ctx context.Context, r *session.Request) (_ *session.Grant, _ *fsmpb.Result, err error) {
+func (s *Shard) acquire(ctx context.Context, r *session.Request) (_ *grant, _ *fsmpb.Result, err error) {
 	if err := s.validateRequest(r); err != nil {
 		return nil, nil, err
 	}
 	defer s.observe(ctx, r.What, r.Name, !r.Bounded).End(&err)
 	r.Op.Name = []byte(r.Name)
+	base.Recheck(ctx)
 	ctx, end, err := callctx.Begin(ctx, s.n.rt, r.Bounded)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s %q: %w", r.What, r.Name, err)
@@ -63,5 +65,9 @@ func (s *Shard) acquire(ctx context.Context, r *session.Request) (_ *session.Gra
 	if err != nil {
 		return nil, nil, err
 	}
-	return g.sessions.Acquire(ctx, s.view(), r)
+	held, res, err := g.sessions.Acquire(ctx, s.view(), r)
+	if held == nil {
+		return nil, res, err
+	}
+	return &grant{held: held, from: s}, res, err
 }

@@ -37,13 +37,12 @@
 //		}
 //		defer n.Shutdown(ctx)
 //
-//		shard := n.Shard("report")
-//		lock, err := shard.Lock(ctx, "report", nil)
+//		lock, err := n.Shard("report").Lock(ctx, "report", nil)
 //		if err != nil {
 //			return err
 //		}
 //		defer lock.Unlock(ctx)
-//		_, err = shard.Guarded(lock).Put(ctx, "report", []byte("done"), nil)
+//		_, err = lock.Shard().Put(ctx, "report", []byte("done"), nil)
 //		return err
 //	}
 //
@@ -56,7 +55,7 @@
 //   - Leader election: [Shard.Lead], [Shard.Observe]
 //   - Run-once jobs: [Shard.RunOnce], [Shard.Jobs]
 //   - Configuration: [Shard.Put], [Shard.Txn], [Shard.Watch], [Typed]
-//   - Fenced writes: [Shard.Guarded]
+//   - Fenced writes: [Ownership.Shard], [Lock.Shard], [Shard.Guarded]
 //   - Operations: [Node.Status], [Node.Drain], [Node.Remove], [ForgetPlan]
 //
 // # Other packages

@@ -19,7 +19,7 @@ func ExampleNode_Own() {
 
 	ctx, cancel := context.WithCancel(ctx)
 	err = n.Own(ctx, nil, func(ctx context.Context, o node.Ownership) error {
-		s := o.Shard().Guarded(o) // its writes are done only while this node owns the shard
+		s := o.Shard() // Its writes are applied only while this node owns the shard.
 		if _, err := s.Add(ctx, "runs", 1); err != nil {
 			return err // it is run again, after a while
 		}

@@ -97,7 +97,7 @@ func (n *Node) logRecoveryHold(ctx context.Context) {
 
 // acquireRun waits out a job hold, and then acquires a run. If the job is complete, it returns the
 // job's result and ErrAlreadyDone.
-func (s *Shard) acquireRun(ctx context.Context, request *session.Request) (*session.Grant, []byte, error) {
+func (s *Shard) acquireRun(ctx context.Context, request *session.Request) (*grant, []byte, error) {
 	wait, began := request.Wait, time.Now()
 	for {
 		if result, err := s.awaitJobHold(ctx, request.Name, request.Wait); err != nil {

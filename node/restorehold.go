@@ -109,14 +109,16 @@ func (s *Shard) CompleteJob(ctx context.Context, name string, result []byte, kee
 	if err := (&JobOptions{Keep: keep}).validate(); err != nil {
 		return err
 	}
-	g, done, err := s.acquire(ctx, &session.Request{What: "complete job", Name: name, Op: &fsmpb.Lock{Kind: fsmpb.Lock_JOB, Try: true}, Bounded: true})
+	fenced := *s // The caller keeps no hold, so this acquisition counts as a write.
+	fenced.guards = s.writeGuards()
+	g, done, err := fenced.acquire(ctx, &session.Request{What: "complete job", Name: name, Op: &fsmpb.Lock{Kind: fsmpb.Lock_JOB, Try: true}, Bounded: true})
 	switch {
 	case err != nil:
 		return maskAlreadyDone(err)
 	case done.GetStatus() == fsmpb.Result_DONE:
 		err = ErrAlreadyDone
 	default:
-		err = g.Complete(ctx, result, keep)
+		err = g.inner().Complete(ctx, result, keep)
 	}
 	if err != nil {
 		return fmt.Errorf("complete job %q: %w", name, err)

@@ -38,7 +38,7 @@ func (s *Shard) Semaphore(ctx context.Context, name string, permits int, o *Lock
 	if err != nil {
 		return nil, err
 	}
-	return &Permit{(*grant)(g)}, nil
+	return &Permit{g}, nil
 }
 
 func checkPermits(n int) error {

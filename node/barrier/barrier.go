@@ -17,7 +17,8 @@ const (
 )
 
 // Hold closes the barrier, calls fn, and opens the barrier if fn returns nil. Calls of Hold for the
-// same name take turns. fn receives a fencing token, and its context ends if the session is lost.
+// same name take turns. fn receives a fencing token, and its context ends with ctx or if the session
+// is lost. From then on nil counts as a failure, unless fn has never used that context.
 //
 // If fn fails or panics, or its process dies, the barrier stays closed and Wait returns ErrBroken
 // until another Hold begins. Hold returns the error of fn, or an error of Shard.Lock or Shard.Put.
@@ -47,7 +48,8 @@ func hold(ctx context.Context, s space, fn func(context.Context, node.Token) err
 	if err := s.put(ctx, closedKey, record{}, false); err != nil {
 		return err
 	}
-	if err := fn(lock.Context(ctx), lock.Token()); err != nil {
+	tracked := &base.TrackedContext{Context: lock.Context(ctx)}
+	if err := tracked.Result(fn(tracked, lock.Token())); err != nil {
 		return err
 	}
 	releasing := base.InBackground(context.WithoutCancel(ctx)) // An overload must not refuse this write.

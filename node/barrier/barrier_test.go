@@ -136,6 +136,22 @@ func TestHold_HolderIsLost(t *testing.T) {
 	})
 }
 
+// A function that returns nil because its context has ended may have skipped work, so the barrier breaks.
+func TestHold_NilAfterTheContextHasEnded(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		holder := background(func() error {
+			return barrier.Hold(ctx, c.Node(0), "b", func(ctx context.Context, _ node.Token) error {
+				<-ctx.Done()
+				return nil
+			})
+		})
+		holder.want(t, context.DeadlineExceeded)
+		wait(t, c.Node(1)).want(t, barrier.ErrBroken)
+	})
+}
+
 // A latch counts distinct parts, keeps them when their node dies, and closes again on Reset.
 func TestLatch(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *nodetest.Cluster) {

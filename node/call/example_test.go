@@ -25,7 +25,7 @@ func Example() {
 			return 0, errTooMuch
 		}
 		o := node.OwnershipOf(ctx)
-		return o.Shard().Guarded(o).Add(ctx, "charged/"+customer, cents)
+		return o.Shard().Add(ctx, "charged/"+customer, cents)
 	})
 	if err != nil {
 		fmt.Println(err)

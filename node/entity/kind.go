@@ -122,7 +122,8 @@ func (k *Kind[S]) Name() string { return k.kind.name }
 // call [Entity.SetAlarm] in fn. After an error or a panic the changes are discarded, and the alarm
 // is retried without limit, with a backoff of 1 s to 5 minutes. The context ends after
 // [Options.AlarmTimeout], when the hold is lost, and when a handover has waited for half of
-// DrainTimeout. It has the hold, as the context of an operation does.
+// DrainTimeout. In the last two cases, an fn that has used the context runs again on the next holder,
+// even if it returns nil. The context has the hold, as that of an operation does.
 func (k *Kind[S]) OnAlarm(fn func(ctx context.Context, e *Entity[S]) error) {
 	if fn == nil {
 		panic("entity.OnAlarm: fn is nil")

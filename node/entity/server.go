@@ -131,6 +131,7 @@ func (s *server) runOwnership(ctx context.Context, h node.Hold, shard *node.Shar
 	admission, beforeHandover := s.calls().Route().Callback(h)
 	life, end := context.WithCancel(admission.Attach(context.WithoutCancel(ctx)))
 	defer end()
+	life = base.WithRecheck(life, h.Check, func(error) { end() })
 	t := &ownership{server: s, hold: h, shard: shard.Guarded(h), contains: contains, id: rand.Uint64(), began: time.Now()}
 	t.draining, t.life, t.writers = ctx.Done(), life, syncx.NewGate()
 	t.jobs.running, t.jobs.evicted = map[*job]struct{}{}, map[string]bool{}

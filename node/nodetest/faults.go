@@ -241,6 +241,10 @@ func (c *Cluster) reset(addr string) {
 // Pause blocks the network and the disk of node i until Resume, like a stopped process. Traffic to
 // the node is queued. The node's clock keeps running, and so do goroutines that need neither the
 // network nor the disk.
+//
+// A real process can also wake up and write before its timers have ended its holds. To put a node in
+// that state, call Freeze with Pause, and StepClock by the length of the pause before Resume. The
+// holds' timers then wait for Thaw.
 func (c *Cluster) Pause(i int) {
 	c.net.Hold(c.Addr(i))
 	m := c.member(i)

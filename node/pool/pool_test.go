@@ -87,7 +87,7 @@ func TestPool_Own_Contract(t *testing.T) {
 		if want := slices.Repeat([]node.Token{part.Token()}, 3); !slices.Equal(tokens, want) {
 			t.Errorf("got calls with tokens %v, want %v", tokens, want)
 		}
-		if _, err := part.Shard().Guarded(part).Put(t.Context(), "k", nil, nil); !errors.Is(err, node.ErrFenced) {
+		if _, err := part.Shard().Put(t.Context(), "k", nil, nil); !errors.Is(err, node.ErrFenced) {
 			t.Errorf("write after the release: got %v, want ErrFenced", err)
 		}
 		none := FromContext(t.Context())
@@ -178,7 +178,7 @@ func TestPool_Own_Shutdown(t *testing.T) {
 				}
 			}
 			time.Sleep(3 * time.Second)
-			if _, err := part.Shard().Guarded(part).Put(t.Context(), "last", nil, nil); err != nil {
+			if _, err := part.Shard().Put(t.Context(), "last", nil, nil); err != nil {
 				t.Errorf("write while draining: %v", err)
 			}
 			return nil

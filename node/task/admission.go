@@ -103,7 +103,9 @@ func (a *admission) startOnDemand(ctx context.Context) {
 	defer cancel()
 	for a.refusal == nil && a.handler == nil {
 		a.handler, a.refusal = a.run.startOnDemand(ctx)
-		if a.refusal == nil && a.handler == nil {
+		if a.handler != nil {
+			inflight.AbortWith(ctx, a.run.ctx) // A write can recheck the run's context, but not its stand-in.
+		} else if a.refusal == nil {
 			a.unbind()
 			a.run.leave()
 			a.enter(ctx)

@@ -38,13 +38,21 @@ func (c *handlerContext) Value(key any) any {
 	switch key.(type) {
 	case enclosingKey:
 		return c.enclosing()
-	case handlerKey:
+	case handlerKey, base.RecheckKey:
 		return c
 	}
 	if v := c.hold.Attach(context.Background()).Value(key); v != nil {
 		return v
 	}
 	return c.materialize().Value(key) // This serves context.Cause and derived contexts.
+}
+
+// Recheck implements base.Rechecker.
+func (c *handlerContext) Recheck() {
+	if base.RecheckedCause(c.hold.Lost()) != nil {
+		c.materialize()
+		c.cancel(base.ErrLost)
+	}
 }
 
 func (c *handlerContext) materialize() context.Context {

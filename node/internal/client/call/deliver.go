@@ -49,6 +49,7 @@ func (t *Target) Call(ctx context.Context, q Request) (*wire.CallReply, error) {
 	if err := t.closed(); err != nil {
 		return nil, err
 	}
+	base.Recheck(ctx)
 	if ctx.Err() != nil {
 		return nil, t.gaveUp(ctx, base.ErrNoQuorum, nil)
 	}

@@ -139,7 +139,7 @@ func (s *correctService) startLoop(t *testing.T, n *node.Node, kind string, p *p
 			if err := s.work(ctx, kind, 4*time.Second); err != nil {
 				return err
 			}
-			_, err := part.Shard().Guarded(part).Put(ctx, kind+key, nil, nil)
+			_, err := part.Shard().Put(ctx, kind+key, nil, nil)
 			return err
 		},
 	}.Run(t.Context(), n)

@@ -44,10 +44,10 @@ func classes() map[any]map[string]string {
 			"Lock": guarded, "TryLock": guarded, "RLock": guarded, "LockAll": guarded, "Semaphore": guarded, "SetPermits": guarded,
 			"ForceRelease": guarded, "RequestRevoke": guarded, "Campaign": guarded, "Lead": guarded, "RunOnce": guarded, "ForgetJob": guarded, "Session": guarded,
 		},
-		&node.Lock{}:       hold(map[string]string{"Revoked": local, "BeginWork": local, "Unlock": returns}),
-		&node.Permit{}:     hold(map[string]string{"Release": returns}),
-		&node.Leadership{}: hold(map[string]string{"Proclaim": guarded, "Transfer": guarded, "Resign": returns}),
-		&node.Run{}:        hold(map[string]string{"Attempt": local}),
+		&node.Lock{}:       hold(map[string]string{"Shard": local, "Revoked": local, "BeginWork": local, "Unlock": returns}),
+		&node.Permit{}:     hold(map[string]string{"Shard": local, "Release": returns}),
+		&node.Leadership{}: hold(map[string]string{"Shard": local, "Proclaim": guarded, "Transfer": guarded, "Resign": returns}),
+		&node.Run{}:        hold(map[string]string{"Shard": local, "Attempt": local}),
 		&node.Session{}:    hold(map[string]string{"Close": returns}),
 		node.Ownership{}:   hold(map[string]string{"Shard": local, "Contains": local}),
 	}
@@ -79,6 +79,10 @@ func writes(ctx context.Context, token node.Token) map[string]func(*node.Shard) 
 			_, err := s.Update(ctx, "k", func([]byte) ([]byte, error) { return []byte("fenced"), nil })
 			return err
 		},
+		"Typed.Update": func(s *node.Shard) error {
+			_, err := node.Typed[int]{Shard: s}.Update(ctx, "new", func(int, bool) (int, error) { return 1, nil })
+			return err
+		},
 		"Add":          func(s *node.Shard) error { _, err := s.Add(ctx, "new", 1); return err },
 		"DeletePrefix": func(s *node.Shard) error { _, _, err := s.DeletePrefix(ctx, ""); return err },
 		"Lock":         func(s *node.Shard) error { _, err := s.Lock(ctx, "free", nil); return err },
@@ -107,6 +111,15 @@ func writes(ctx context.Context, token node.Token) map[string]func(*node.Shard) 
 		"Session":     func(s *node.Shard) error { _, err := s.Session(ctx, 0); return err },
 	}
 }
+
+// acquires reports whether an entry of writes acquires a hold. A hold's own Shard does not fence that.
+func acquires(write string) bool {
+	method, _, _ := strings.Cut(write, ",")
+	return slices.Contains([]string{"Lock", "TryLock", "RLock", "LockAll", "Semaphore", "Campaign", "Lead", "RunOnce", "Session"}, method)
+}
+
+// withShard is every hold but a session.
+type withShard interface{ Shard() *node.Shard }
 
 // visible returns the state of a shard that other callers can see.
 func visible(t *testing.T, s *node.Shard) string {
@@ -167,7 +180,7 @@ func TestGuard_EveryMethodIsClassified(t *testing.T) {
 }
 
 // Through a view guarded by an outdated hold of any kind, every mutating method returns ErrFenced
-// and changes nothing.
+// and changes nothing. So does every write through that hold's own Shard.
 //
 // See https://github.com/temporalio/temporal/pull/12016.
 func TestGuard_OutdatedChangesNothing(t *testing.T) {
@@ -214,6 +227,16 @@ func TestGuard_OutdatedChangesNothing(t *testing.T) {
 			for name, write := range writes(ctx, l.Token()) {
 				harness.WantErr(t, name+" guarded by an outdated "+kind, write(s.Guarded(h)), node.ErrFenced)
 				harness.WantErr(t, name+" guarded by a current lock and an outdated "+kind, write(s.Guarded(l).Guarded(h)), node.ErrFenced)
+				if holder, ok := h.(withShard); ok && !acquires(name) {
+					harness.WantErr(t, name+" through the Shard of an outdated "+kind, write(holder.Shard()), node.ErrFenced)
+					harness.WantErr(t, name+" through a stale view of that Shard", write(holder.Shard().Stale(time.Second)), node.ErrFenced)
+				}
+			}
+		}
+		for name, write := range writes(ctx, l.Token()) {
+			harness.WantErr(t, name+" through a Shard that its own outdated hold guards", write(old.Shard().Guarded(old)), node.ErrFenced)
+			if !acquires(name) {
+				harness.WantErr(t, name+" through an outdated Shard that a current lock guards", write(old.Shard().Guarded(l)), node.ErrFenced)
 			}
 		}
 		time.Sleep(time.Second)

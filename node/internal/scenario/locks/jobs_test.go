@@ -226,7 +226,9 @@ func TestShard_RunOnce_Failures(t *testing.T) {
 				t.Errorf("%s: run again: %v", name, err)
 			}
 		}
-		if _, err := s.RunOnce(short(), "done", nil, outlast(nil)); err != nil {
+		caller := short()
+		ignoresContext := func(_ context.Context, r *node.Run) ([]byte, error) { return outlast(nil)(caller, r) }
+		if _, err := s.RunOnce(caller, "done", nil, ignoresContext); err != nil {
 			t.Errorf("done after its caller's time: %v", err)
 		}
 		got, err := other.RunOnce(short(), "done", nil, harness.JobResult("again"))

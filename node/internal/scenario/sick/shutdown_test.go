@@ -125,9 +125,9 @@ func TestNode_Shutdown_LastNodeRecordsTheJob(t *testing.T) {
 		began := make(chan struct{})
 		var wg sync.WaitGroup
 		wg.Go(func() { // stops a second after the shutdown began
-			_, err := c.Node(0).ShardAt(1).RunOnce(t.Context(), "bill", nil, func(ctx context.Context, _ *node.Run) ([]byte, error) {
+			_, err := c.Node(0).ShardAt(1).RunOnce(t.Context(), "bill", nil, func(_ context.Context, r *node.Run) ([]byte, error) {
 				close(began)
-				<-ctx.Done()
+				<-r.Done()
 				time.Sleep(time.Second)
 				return []byte("billed"), nil
 			})

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 const (
@@ -78,7 +80,8 @@ type requestContext struct {
 }
 
 func (c *requestContext) Value(key any) any {
-	if key == (requestKey{}) {
+	switch key.(type) {
+	case requestKey, base.RecheckKey:
 		return c.request
 	}
 	return c.Context.Value(key)
@@ -136,6 +139,20 @@ func (q *Request) AbortWith(lifetime context.Context, cause error) {
 		}
 		q.Abort(cause)
 	}))
+}
+
+// Recheck implements base.Rechecker for the lifetimes of AbortWith.
+func (q *Request) Recheck() {
+	base.Recheck(q.ctx.Context)
+	q.mu.Lock()
+	watched := q.watched
+	q.mu.Unlock()
+	for _, lifetime := range watched {
+		// A context that has outlived its request must not abort the connection's next request.
+		if q.ctx.Err() == nil && errors.Is(base.RecheckedCause(lifetime), base.ErrLost) {
+			q.Abort(base.ErrLost)
+		}
+	}
 }
 
 // Abort cancels the request's context, and ends its connection after Grace. It does not block.

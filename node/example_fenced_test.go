@@ -8,8 +8,9 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// A write through a guarded view is done only while the grant is the current one: a holder that was paused, and comes back too late, changes nothing.
-func ExampleShard_Guarded() {
+// A write through a lock's Shard is applied only while the lock is held. A holder that was paused, and
+// comes back too late, changes nothing.
+func ExampleLock_Shard() {
 	ctx := context.Background()
 	n, stop, err := openAlone(ctx)
 	if err != nil {
@@ -24,13 +25,12 @@ func ExampleShard_Guarded() {
 		fmt.Println(err)
 		return
 	}
-	mine := s.Guarded(lock)
-	_, err = mine.Put(ctx, "invoices/7", []byte("paid"), nil)
+	_, err = lock.Shard().Put(ctx, "invoices/7", []byte("paid"), nil)
 	fmt.Println("while it is held:", err)
 	if err := s.ForceRelease(ctx, "invoice/customer-42", lock.Token()); err != nil { // an operator takes it away
 		fmt.Println(err)
 	}
-	_, err = mine.Put(ctx, "invoices/7", []byte("cancelled"), nil)
+	_, err = lock.Shard().Put(ctx, "invoices/7", []byte("cancelled"), nil)
 	fmt.Println("after it was lost, fenced:", errors.Is(err, node.ErrFenced))
 	r, err := s.Get(ctx, "invoices/7")
 	fmt.Printf("%s is %s, %v\n", r.Key, r.Value, err)
