@@ -121,6 +121,10 @@ func TestChecks(t *testing.T) {
 		{"fenced write is applied", "rising tokens", "applied after", history.Events{guarded(2, 1), guarded(1, 2), badClock}},
 		{"slow answer with an older token", "", "", history.Events{hold(2, 3, 5), withToken(history.Acquire, 1, 4, 4)}},
 
+		{"late write is applied", "no late write", "although its hold was lost", history.Events{{Kind: history.Late, Outcome: history.OK}}},
+		{"late write may be applied", "no late write", "although its hold was lost", history.Events{{Kind: history.Late, Outcome: history.Unknown}}},
+		{"late write is refused", "", "", history.Events{{Kind: history.Late, Outcome: history.Failed}}},
+
 		{"half beside its whole", "safe splits", "before the end", history.Events{partition(1, 5, 1, 1, 2), partition(4, 6, 2, 3, 4)}},
 		{"whole after its quarter", "safe splits", "before the end", history.Events{partition(1, 2, 2, 5, 8), partition(4, 6, 1, 1, 2)}},
 		{"token falls at a split", "safe splits", "no larger token", history.Events{partition(1, 2, 5, 1, 2), partition(3, 4, 4, 3, 4), badClock}},

@@ -36,6 +36,7 @@ func All(h history.Events) (results []Result) {
 		{"no overlap", overlap},
 		{"no early grant", earlyGrants},
 		{"rising tokens", tokens},
+		{"no late write", lateWrites},
 		{"safe splits", splits},
 		{"fenced runs", fencedRuns},
 		{"gapless watches", watches},

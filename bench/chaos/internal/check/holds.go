@@ -97,3 +97,13 @@ func guardTokens(h history.Events, r *Result) {
 		}
 	}
 }
+
+// lateWrites checks that no write was sent with the context of a hold that was known to be lost.
+func lateWrites(h history.Events, r *Result) {
+	for _, e := range h.Of(history.Late) {
+		r.Checked++
+		if e.Outcome != history.Failed {
+			r.failf(e.Start, "%v was sent although its hold was lost", e)
+		}
+	}
+}

@@ -17,6 +17,7 @@ const (
 	Put     Kind = "put"     // a write of Value to key Name, at Revision
 	Swap    Kind = "swap"    // like Put, on the condition that the key is at revision Previous
 	Guarded Kind = "guarded" // a write at Revision, guarded by hold Name with Token
+	Late    Kind = "late"    // a write with the context of hold Name, whose Check had reported its loss
 	Acquire Kind = "acquire" // a call for lock Name, which was granted with Token
 	Job     Kind = "job"     // a RunOnce of Name that returned Value; with a Token, it ran the job
 	Watch   Kind = "watch"   // the start of a watch of key Name from Revision; ID names its Stream

@@ -49,7 +49,7 @@ func (c *Client) Track(name string, shard int, h node.Hold) (stop func()) {
 	}
 	e.End = e.Start
 	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
+	held, done := h.Context(ctx), make(chan struct{})
 	go func() { // stops when the hold ends or stop is called
 		defer close(done)
 		for checks := 0; ctx.Err() == nil; checks++ {
@@ -59,6 +59,7 @@ func (c *Client) Track(name string, shard int, h node.Hold) (stop func()) {
 			sleep(ctx, checkInterval)
 			now := c.Now()
 			if h.Check() != nil {
+				c.writeIfLost(held, name, shard, h)
 				break
 			}
 			e.End = now
@@ -69,12 +70,12 @@ func (c *Client) Track(name string, shard int, h node.Hold) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-// Guarded makes a write that is guarded by the hold with the given name.
+// Guarded makes a write that is fenced by the hold with the given name. ctx need not end with that hold.
 func (c *Client) Guarded(ctx context.Context, name string, shard int, h node.Hold) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	e := c.New(history.Event{Kind: history.Guarded, Shard: shard, Name: name, Token: uint64(h.Token())})
-	revision, err := c.N.ShardAt(shard).Guarded(h).Put(ctx, "guarded/"+name, nil, nil)
+	revision, err := c.fenced(shard, h).Put(ctx, "guarded/"+name, nil, nil)
 	e.Revision = uint64(revision)
 	c.Finish(e, outcome(err))
 	return err == nil

@@ -81,7 +81,7 @@ func (u steadyUnit) write(ctx context.Context, s *node.Shard, h node.Hold) error
 			return errors.New("the lab fails the work of this node")
 		}
 		began := time.Now()
-		if _, err := s.Guarded(h).Put(ctx, "steady/"+u.name, nil, nil); err == nil {
+		if _, err := u.c.fenced(s.ID(), h).Put(ctx, "steady/"+u.name, nil, nil); err == nil {
 			u.beat(h.Token())
 		}
 		sleep(ctx, steadyWriteInterval-time.Since(began))
@@ -101,7 +101,7 @@ func (u steadyUnit) schedule(ctx context.Context, shard int) {
 		}
 	}}
 	_ = cron.Run(ctx, u.c.N, name, cron.Every(steadyRunInterval), options, func(ctx context.Context, job cron.Job) error {
-		_, err := u.c.N.ShardAt(shard).Guarded(job.Hold).Put(ctx, "steady/"+u.name, nil, nil)
+		_, err := u.c.fenced(shard, job.Hold).Put(ctx, "steady/"+u.name, nil, nil)
 		return err
 	})
 }
