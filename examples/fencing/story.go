@@ -137,7 +137,7 @@ func (s *story) wrote(who string, r report, balance int) {
 // event prints a line with the time, the client, its token, and what happened.
 func (s *story) event(who string, token node.Token, what string, args ...any) {
 	t := float64(time.Since(s.begun)) / float64(unit)
-	_, _ = fmt.Fprintf(s.out, "  t=%-4.0f%s  token=%-4d%s\n", t, who, token, fmt.Sprintf(what, args...))
+	_, _ = fmt.Fprintf(s.out, "  t=%-4.0f%s  token=%d  %s\n", t, who, token, fmt.Sprintf(what, args...))
 }
 
 // until waits until the given number of units have passed since A took the lock.

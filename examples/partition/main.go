@@ -77,7 +77,7 @@ func (a *accounts) book(ctx context.Context, customer string, amount int) (booki
 	defer lock.(*sync.Mutex).Unlock()
 
 	o := node.OwnershipOf(ctx)
-	balance, err := add(ctx, o.Shard().Guarded(o), "balances/"+customer, amount)
+	balance, err := add(ctx, o.Shard(), "balances/"+customer, amount)
 	if err != nil && !errors.Is(err, node.ErrUnknown) {
 		err = fmt.Errorf("%w: %w", errNotBooked, err)
 	}

@@ -127,7 +127,7 @@ func saveCursors(ctx context.Context, part *pool.Partition, cursors map[string]i
 	for tenant, cursor := range cursors {
 		save.Then = append(save.Then, node.PutOp("cursors/"+tenant, []byte(strconv.Itoa(cursor)), nil))
 	}
-	_, err := part.Shard().Guarded(part).Txn(ctx, save)
+	_, err := part.Shard().Txn(ctx, save)
 	if err != nil {
 		slog.Error("cannot save the cursors", "partition", part.Index(), "err", err)
 	}
