@@ -30,6 +30,9 @@
 // time.Time. A string with invalid UTF-8, or a number in an interface that a float64 would round,
 // fails with node.ErrBadValue.
 //
+// A change keeps the stored JSON fields that the state's type lacks, by the rules of node.Typed.Update.
+// They count towards [MaxState]. [Entity.Delete] and a higher [Options.Version] keep nothing.
+//
 // # Kept results
 //
 // Each result of [Operation.CallWithID] takes a few hundred bytes of memory on the shard's owner,

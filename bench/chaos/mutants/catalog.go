@@ -17,7 +17,7 @@ const (
 )
 
 func catalog() []mutant {
-	return slices.Concat(leaseMutants(), resizeMutants(), timelineMutants(), upgradeMutants(), recoveryMutants(), definitionMutants(), clockBaseMutants(), taskMutants(), failingWorkMutants(), sleepMutants(), logMutants(), sessionMutants(), promiseMutants(), reachMutants(), featureMutants(), callMutants(), forwardMutants(), testedSleepMutants(), durabilityMutants(), damageMutants(), moveMutants(), shutdownMutants(), electionMutants())
+	return slices.Concat(leaseMutants(), resizeMutants(), timelineMutants(), upgradeMutants(), recoveryMutants(), definitionMutants(), clockBaseMutants(), unknownFieldMutants(), taskMutants(), failingWorkMutants(), sleepMutants(), logMutants(), sessionMutants(), promiseMutants(), reachMutants(), featureMutants(), callMutants(), forwardMutants(), testedSleepMutants(), durabilityMutants(), damageMutants(), moveMutants(), shutdownMutants(), electionMutants())
 }
 
 // leaseMutants break the wait for the previous owner.

@@ -1,4 +1,5 @@
-// Package codec encodes the values of users, and refuses the values that JSON would silently alter.
+// Package codec encodes the values of users. It refuses the values that JSON would silently alter, and keeps
+// the stored fields that a type lacks.
 package codec
 
 import "encoding/json"

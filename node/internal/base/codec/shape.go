@@ -13,6 +13,7 @@ import (
 // A shape says what JSON does to the values of a type.
 type shape struct {
 	hasInterface bool
+	hasStruct    bool
 	dropped      []string // the fields that JSON omits without being told to
 }
 
@@ -56,6 +57,7 @@ func (s *shape) add(t reflect.Type, path string, seen map[reflect.Type]bool) {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		s.add(t.Elem(), path, seen)
 	case reflect.Struct:
+		s.hasStruct = true
 		for f := range t.Fields() {
 			inner := indirect(f.Type)
 			switch {
