@@ -132,8 +132,8 @@ func (s *site) testWithGoCode(t *testing.T, n *node.Node) {
 		t.Errorf("got %v, want ErrAlreadyDone", err)
 	}
 	for j, err := range shard.Jobs(t.Context(), "forced") {
-		if j.Keep != 90*day {
-			t.Errorf("got %+v, %v, want a record for 90 days", j, err)
+		if j.Keep != 0 {
+			t.Errorf("got %+v, %v, want a record that is kept forever", j, err)
 		}
 	}
 }
