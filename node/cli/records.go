@@ -22,6 +22,9 @@ const shardHelp = `
 The record is in the shard of its own key, unless --shard or --shard-key selects
 another. Use the shard that your service uses.`
 
+const changeHelp = shardHelp + ` Without either flag, the command
+refuses if another shard has the key.`
+
 func (a *app) getCommand() *cobra.Command {
 	var w admin.Where
 	cmd := a.remote(&cobra.Command{
@@ -33,7 +36,7 @@ a value that is not plain text is quoted.` + shardHelp,
 	}, func(r *run) error {
 		rec, err := ask(r, func(ctx context.Context) (admin.Record, error) { return r.client.Get(ctx, w, r.arg(0)) })
 		if errors.Is(err, node.ErrNotFound) && w == (admin.Where{}) {
-			r.warnOfOtherShards(r.arg(0), 0)
+			r.warnOfOtherShards(r.arg(0))
 			return fmt.Errorf("%w in the key's own shard: the list command searches all shards", err)
 		} else if err != nil {
 			return err
@@ -70,7 +73,7 @@ func (a *app) putCommand() *cobra.Command {
 		Use:   "put KEY VALUE",
 		Short: "Write a record",
 		Long: `Write a record. If VALUE is -, the value is the exact bytes of standard input,
-including a final line break. Put -- before a value that begins with a dash.` + shardHelp,
+including a final line break. Put -- before a value that begins with a dash.` + changeHelp,
 		Args: cobra.ExactArgs(2), ValidArgsFunction: a.completeFirst(recordKeys),
 	}, func(r *run) error {
 		if err := r.checkLifetime("ttl", o.TTL); err != nil {
@@ -86,12 +89,12 @@ including a final line break. Put -- before a value that begins with a dash.` + 
 		if r.cmd.Flags().Changed("if-revision") {
 			o.IfRevision = new(node.Revision(revision))
 		}
+		if err := r.checkOtherShards(w, r.arg(0)); err != nil {
+			return err
+		}
 		written, err := ask(r, func(ctx context.Context) (admin.Written, error) { return r.client.Put(ctx, w, r.arg(0), value, &o) })
 		if err != nil {
 			return err
-		}
-		if w == (admin.Where{}) && r.created(r.arg(0), written) {
-			r.warnOfOtherShards(r.arg(0), written.Shard)
 		}
 		if written.LiveError != "" {
 			r.log.line("Warning: the service refuses this value, and keeps its last valid value or its default: %v", written.LiveError)
@@ -131,9 +134,12 @@ func paddedNumber(value []byte) string {
 func (a *app) deleteCommand() *cobra.Command {
 	var w admin.Where
 	cmd := a.remote(&cobra.Command{
-		Use: "delete KEY", Short: "Delete a record", Long: "Delete a record." + shardHelp,
+		Use: "delete KEY", Short: "Delete a record", Long: "Delete a record." + changeHelp,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeFirst(recordKeys),
 	}, func(r *run) error {
+		if err := r.checkOtherShards(w, r.arg(0)); err != nil {
+			return err
+		}
 		if err := r.confirm("The record %v is deleted.", r.arg(0)); err != nil {
 			return err
 		}
@@ -142,9 +148,6 @@ func (a *app) deleteCommand() *cobra.Command {
 			return err
 		}
 		if written.Revision == 0 {
-			if w == (admin.Where{}) {
-				r.warnOfOtherShards(r.arg(0), written.Shard)
-			}
 			return fmt.Errorf("delete %q: %w in shard %d", r.arg(0), node.ErrNotFound, written.Shard)
 		}
 		return r.result(written, func() {
