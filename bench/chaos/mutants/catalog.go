@@ -17,7 +17,7 @@ const (
 )
 
 func catalog() []mutant {
-	return slices.Concat(leaseMutants(), resizeMutants(), timelineMutants(), upgradeMutants(), recoveryMutants(), definitionMutants(), clockBaseMutants(), unknownFieldMutants(), taskMutants(), failingWorkMutants(), sleepMutants(), logMutants(), sessionMutants(), promiseMutants(), reachMutants(), featureMutants(), callMutants(), forwardMutants(), testedSleepMutants(), durabilityMutants(), damageMutants(), moveMutants(), shutdownMutants(), electionMutants())
+	return slices.Concat(leaseMutants(), resizeMutants(), timelineMutants(), upgradeMutants(), recoveryMutants(), definitionMutants(), clockBaseMutants(), unknownFieldMutants(), holdMutants(), taskMutants(), failingWorkMutants(), sleepMutants(), logMutants(), sessionMutants(), promiseMutants(), reachMutants(), featureMutants(), callMutants(), forwardMutants(), testedSleepMutants(), durabilityMutants(), damageMutants(), moveMutants(), shutdownMutants(), electionMutants())
 }
 
 // leaseMutants break the wait for the previous owner.
@@ -249,7 +249,7 @@ func featureMutants() []mutant {
 	}, {
 		name: "entity-write-unguarded", pkg: "node/entity", run: "deposed-entity", check: entitySums,
 		from: "shard.Guarded(h)",
-		to:   "shard",
+		to:   "s.n.ShardAt(shard.ID())",
 	}, {
 		name: "entity-retry-runs-again", pkg: "node/entity", run: "lost-entity-reply", check: entitySums,
 		from: "return l, false",
