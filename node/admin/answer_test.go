@@ -15,8 +15,6 @@ import (
 func TestClient_GatewayAnswers(t *testing.T) {
 	const noQuorum = `{"error":{"code":"no_quorum","message":"m"}}`
 	current := http.Header{"Oarlock-Outcome": {"no_quorum"}}
-	release020 := http.Header{"Content-Security-Policy": {"default-src 'none'; script-src 'self'; style-src 'self'; " +
-		"img-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"}}
 	harness.InBubble(t, func(t *testing.T) {
 		for _, c := range []struct {
 			status  int
@@ -35,9 +33,8 @@ func TestClient_GatewayAnswers(t *testing.T) {
 			{200, nil, `{"error":{"code":"timeout"}}`, true},
 			{200, nil, `{"status":"queued"}`, true},
 			{503, http.Header{"Oarlock-Outcome": {"ok"}}, noQuorum, true},
-			{504, release020, noQuorum, true},
 			{503, current, noQuorum, false},
-			{503, release020, noQuorum, false},
+			{503, nil, noQuorum, true},
 			{401, nil, `{"message":"who are you?"}`, false},
 			{404, nil, ``, false},
 		} {

@@ -67,7 +67,7 @@ type Authorizer func(*http.Request) (Access, error)
 // BearerTokens returns an Authorizer that accepts the header "Authorization: Bearer TOKEN" with the
 // tokens in the map. The entry for the empty token, if any, applies to requests without a bearer
 // token. The map is copied. A token may be the contents of a text file: surrounding whitespace and a
-// byte order mark are ignored, and UTF-16 is decoded.
+// byte order mark are ignored, and UTF-16 with that mark is decoded.
 //
 // BearerTokens panics if a token is repeated, is shorter than 16 bytes or has other than visible
 // ASCII characters, or if a permission is unknown. It also panics if the empty token has a User or
@@ -201,7 +201,7 @@ func (c *call) require(p Permission) error {
 	switch {
 	case c.access.Has(p):
 		return nil
-	case c.authorize == nil && c.r.Context().Value(bridge.ConfiguredByFlags{}) != nil:
+	case c.authorize == nil && c.configuredByFlags():
 		return fmt.Errorf("%w: the node serves only status, because it has no admin token: "+
 			"make a token with oarlock keygen, and give --token-file to the node and to this command", ErrForbidden)
 	case c.authorize == nil:
@@ -209,3 +209,5 @@ func (c *call) require(p Permission) error {
 	}
 	return fmt.Errorf("%w: this needs the permission %q", ErrForbidden, p)
 }
+
+func (c *call) configuredByFlags() bool { return c.ctx().Value(bridge.ConfiguredByFlags{}) != nil }

@@ -30,6 +30,8 @@ type call struct {
 	err    error
 
 	seenHealth *node.Health // see clusterHealth
+	seenAt     time.Time
+	stopped    []int // the shards that a page does not wait for; see expectOutage
 
 	streaming bool // the route has begun the response itself
 	broken    bool // that response is incomplete, and has no way to say so

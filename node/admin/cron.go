@@ -7,7 +7,6 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/cron"
-	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 const (
@@ -88,7 +87,7 @@ func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 }
 
 func (c *call) schedules() (Schedules, error) {
-	ctx, cancel := context.WithTimeout(c.ctx(), bridge.Allow(c.node, surveyTimeout))
+	ctx, cancel := context.WithTimeout(c.ctx(), c.allow(surveyTimeout))
 	defer cancel()
 	all := Schedules{Items: []Schedule{}}
 	list, err := cron.List(ctx, c.node)

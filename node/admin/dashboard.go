@@ -22,8 +22,12 @@ type page struct {
 	load        func(*call) (any, error)
 }
 
-// refreshes reports whether the page keeps itself up to date.
-func (p page) refreshes() bool { return p.Parent == "" || p.Parent == "tasks" }
+// refreshes reports whether the page keeps all of its content up to date. The editor of a record must keep
+// showing the revision that it would overwrite, so only its verdict is updated.
+func (p page) refreshes() bool { return p.load != nil && p.Name != "record" }
+
+// advisesOnRestart reports whether the page says if a node may be restarted.
+func (p page) advisesOnRestart() bool { return p.Name == homePage || p.Name == "nodes" }
 
 func pages() []page {
 	return []page{
@@ -87,7 +91,9 @@ func (c *call) showPage(p page) {
 	}
 	var data any
 	if err == nil {
+		done := c.expectOutage()
 		data, err = p.load(c)
+		done()
 	}
 	if err != nil {
 		c.renderError(p, err)

@@ -89,3 +89,25 @@ func TestDashboard_NoCluster(t *testing.T) {
 		s.want("GET v1/status", "", 200, `"verdict":"unavailable"`)
 	})
 }
+
+// Signing in leads back to the link that was opened, even after a wrong token, but never to another site.
+func TestDashboard_SignInKeepsLink(t *testing.T) {
+	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
+		s := serve(t, c.Node(0), tokens())
+		for _, address := range []string{"record?key=a%FF%26b+c&shard=1", "force-release?name=l&shard=1&token=5", "timeline"} {
+			form := attribute(s.request("", "GET ui/"+address, "").body, "action", "sign-in")
+			form = attribute(s.request("", "POST ui/"+form, "token=wrong").body, "action", "sign-in")
+			if got := s.request("", "POST ui/"+form, "token="+rootToken).header.Get("Location"); got != address {
+				t.Errorf("got the address %q after signing in, want %q", got, address)
+			}
+		}
+		for next, want := range map[string]string{
+			"//other.test/keys": "overview", "https://other.test": "overview", `\\other.test`: "overview", "keys?%zz": "overview",
+			"keys?done=delete-record": "keys", "keys?a=\r\nb": "keys?a=%0D%0Ab",
+		} {
+			if got := s.request("", "POST ui/sign-in?next="+url.QueryEscape(next), "token="+rootToken).header.Get("Location"); got != want {
+				t.Errorf("next = %q: got the address %q, want %q", next, got, want)
+			}
+		}
+	})
+}

@@ -11,7 +11,6 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/entity"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
-	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // listedAlarms is how many overdue alarms or messages an EntityKind lists at most.
@@ -75,7 +74,7 @@ func (c *Client) Entity(ctx context.Context, kind, key string) (Entity, error) {
 
 func (c *call) entityKinds() ([]EntityKind, error) {
 	return c.kindSummary.get(c.ctx(), func(ctx context.Context) ([]EntityKind, error) {
-		ctx, cancel := context.WithTimeout(ctx, bridge.Allow(c.node, surveyTimeout/2))
+		ctx, cancel := context.WithTimeout(ctx, c.allow(surveyTimeout/2))
 		defer cancel()
 		kinds, err := entity.Kinds(ctx, c.node)
 		return syncx.Map(kinds, func(kind entity.KindInfo) EntityKind { return c.summarizeKind(ctx, kind) }), err

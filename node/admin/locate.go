@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/entity"
@@ -17,8 +16,8 @@ import (
 type location struct {
 	Key        Text
 	Shard      Shard
-	Record     *Record  // with that key in that shard, if there is one
-	Lock       *Lock    // likewise
+	Records    []Record // with that key, in any shard
+	Locks      []Lock   // likewise
 	Kinds      []string // that have an entity with the key
 	Tasks      []taskView
 	Partitions []poolPartition
@@ -45,43 +44,35 @@ func (c *call) locate() (*location, error) {
 	}
 	s := c.node.Shard(key)
 	l := &location{Key: Text(key), Shard: c.shardsOf(h)[s.ID()]}
-	var shardErr, entityErr, taskErr error
+	var recordErr, lockErr, entityErr, taskErr error
 	var reading sync.WaitGroup // Its goroutines stop at the timeouts of their reads.
-	reading.Go(func() { shardErr = l.readShard(c.ctx(), s, c.patience()) })
+	reading.Go(func() { l.Records, recordErr = completeItems(c.recordsNamed(key, shardPatience)) })
+	reading.Go(func() { l.Locks, lockErr = completeItems(c.locksNamed(key)) })
 	reading.Go(func() { l.Kinds, entityErr = c.findEntities(key) })
 	reading.Go(func() { l.Tasks, taskErr = c.findTasks(key) })
 	plans, err := c.poolPlans(c.ctx())
 	for _, plan := range plans {
 		l.Partitions = append(l.Partitions, poolPartition{plan.Name, partitionOf(plan.For(key), c.workerLabels(plan))})
 		if len(plan.Unavailable) > 0 {
-			err = fmt.Errorf("no answer from %s", describeShards(plan.Unavailable))
+			err = noAnswerFrom(plan.Unavailable)
 		}
 	}
 	reading.Wait()
-	if err := cmp.Or(shardErr, entityErr, taskErr, err); err != nil {
+	if err := cmp.Or(recordErr, lockErr, entityErr, taskErr, err); err != nil {
 		l.Incomplete = errorOf(err).Message
 	}
 	return l, nil
 }
 
-// readShard looks for a record and a lock that are named like the key.
-func (l *location) readShard(ctx context.Context, s *node.Shard, patience time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	key := string(l.Key)
-	if rec, err := s.Get(ctx, key); err == nil {
-		l.Record = new(recordOf(s.ID(), rec, false))
-	} else if !errors.Is(err, node.ErrNotFound) {
-		return err
+// completeItems returns the result of a search, with an error if some shards did not answer.
+func completeItems[T any](page Page[T], err error) ([]T, error) {
+	if err == nil && len(page.Unavailable) > 0 {
+		err = noAnswerFrom(page.Unavailable)
 	}
-	for info, err := range s.Locks(ctx, key) { // A name sorts first among those with its prefix.
-		if err == nil && info.Name == key {
-			l.Lock = new(lockOf(s.ID(), info, false, false))
-		}
-		return err
-	}
-	return nil
+	return page.Items, err
 }
+
+func noAnswerFrom(shards []int) error { return fmt.Errorf("no answer from %s", describeShards(shards)) }
 
 // findEntities returns the kinds that have an entity with the key.
 func (c *call) findEntities(key string) (found []string, _ error) {

@@ -55,7 +55,7 @@ type LockSummary struct {
 	Oldest      []Lock         `json:"oldest"`       // at most 10
 	Unavailable []int          `json:"unavailable,omitempty"`
 	// Service counts only the service's locks, without those that have [Lock.Library]. MostWaiters
-	// and Oldest list only these. It is nil in an answer of release 0.2.0.
+	// and Oldest list only these.
 	Service *LockCounts `json:"service,omitempty"`
 }
 

@@ -14,7 +14,6 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
-	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 const (
@@ -97,6 +96,9 @@ func (l listing[In, Out]) page(c *call) (Page[Out], error) {
 		batch := shards[:min(window, len(shards))]
 		shards = shards[len(batch):]
 		found, errs := syncx.TryMap(batch, func(s *node.Shard) ([]Out, error) {
+			if err := c.checkRunning(s); err != nil {
+				return nil, err
+			}
 			return l.first(c.ctx(), c.patience(), s, after, limit-len(page.Items))
 		})
 		for i, s := range batch {
@@ -138,7 +140,7 @@ func (l listing[In, Out]) first(ctx context.Context, patience time.Duration, s *
 }
 
 // patience returns shardPatience for the current conditions.
-func (c *call) patience() time.Duration { return bridge.Allow(c.node, shardPatience) }
+func (c *call) patience() time.Duration { return c.allow(shardPatience) }
 
 // scan calls visit for each item until it returns false. It gives up after patience without an
 // item.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
-	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
@@ -87,13 +86,13 @@ func (c *call) pools() (Pools, error) {
 // poolPlans returns the plans that can be read, and the first error. The plans are nil only if the
 // pools cannot even be listed.
 func (c *call) poolPlans(ctx context.Context) ([]pool.Plan, error) {
-	listing, cancel := context.WithTimeout(ctx, bridge.Allow(c.node, surveyTimeout/2))
+	listing, cancel := context.WithTimeout(ctx, c.allow(surveyTimeout/2))
 	defer cancel()
 	names, err := pool.Names(listing, c.node)
 	if err != nil && len(names) == 0 {
 		return nil, err
 	}
-	ctx, cancel = context.WithTimeout(ctx, bridge.Allow(c.node, surveyTimeout))
+	ctx, cancel = context.WithTimeout(ctx, c.allow(surveyTimeout))
 	defer cancel()
 	plans, errs := syncx.TryMap(names, func(name string) (pool.Plan, error) { return pool.Describe(ctx, c.node, name) })
 	return slices.DeleteFunc(plans, func(p pool.Plan) bool { return p.Name == "" }), cmp.Or(err, cmp.Or(errs...))

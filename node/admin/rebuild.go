@@ -10,6 +10,10 @@ import (
 // rebuildProspects says what becomes of the replicas on nodes that are down. The first result reports
 // whether some of them can be rebuilt. The warnings name the nodes with replicas that no other node can take.
 func rebuildProspects(h node.Health) (possible bool, warnings []string) {
+	// A new node restores no quorum, so it must not be the advice during an outage.
+	if h.Verdict == node.VerdictUnavailable {
+		return false, nil
+	}
 	for _, m := range h.Members {
 		// A node that is only shutting down still moves its own replicas.
 		if m.State == node.MemberAlive {
@@ -17,8 +21,8 @@ func rebuildProspects(h node.Health) (possible bool, warnings []string) {
 		}
 		stranded := false
 		for _, s := range h.Shards {
-			// The system shard may shrink instead. A shard without an owner needs a quorum, not a spare node.
-			if s.Shard == 0 || s.Owner == "" || !hasReplicaOn(s, m.ID) {
+			// The system shard may shrink instead.
+			if s.Shard == 0 || !hasReplicaOn(s, m.ID) {
 				continue
 			}
 			hasSpare := slices.ContainsFunc(h.Members, func(other node.MemberHealth) bool {

@@ -29,6 +29,8 @@ type view struct {
 	Nav      []page
 	Access   Access
 	Status   *Status // nil without PermStatus
+	Outage   *outage // nil without PermStatus, too
+	Restart  restartAdvice
 	Query    url.Values
 	Data     any
 	Err      *Error
@@ -37,10 +39,18 @@ type view struct {
 	Live     bool // the page refreshes itself
 	Session  bool // the browser has a token
 	SignIn   bool // a token could give more access
+	// SignInAddress leads to the form for a token, and from there back to this page.
+	SignInAddress string
+	HasFlags      bool // the node takes its token from a flag or variable
 }
 
 // Can reports whether the viewer has a permission.
 func (v view) Can(p Permission) bool { return v.Access.Has(p) }
+
+// Unreadable reports whether a page has failed because the cluster did not answer its reads.
+func (v view) Unreadable() bool {
+	return v.Page.load != nil && v.Status != nil && v.Status.Cluster != "" && v.Err.Status == http.StatusServiceUnavailable
+}
 
 // With returns the view with other data, for a nested template.
 func (v view) With(data any) view {
@@ -71,11 +81,23 @@ func (c *call) newView(p page) view {
 	v.JobsHeld = len(c.access.Permissions) > 0 && c.node.JobsHeld()
 	v.Nav = slices.DeleteFunc(pages(), func(p page) bool { return p.Parent != "" || !c.access.Has(p.permission) })
 	if c.access.Has(PermStatus) {
-		if status, err := c.status(); err == nil {
-			v.Status = &status
-		}
+		c.addStatus(&v)
 	}
+	v.SignInAddress = link("sign-in", "next", c.pageAfterSignIn(v.Section()))
+	v.HasFlags = c.configuredByFlags()
 	return v
+}
+
+func (c *call) addStatus(v *view) {
+	h, err := c.clusterHealth()
+	if err != nil { // The node is closed, or the client is gone.
+		return
+	}
+	v.Status = new(c.statusOf(h))
+	v.Outage = outageOf(h)
+	if v.Page.advisesOnRestart() {
+		v.Restart = c.adviseOnRestart(*v.Status)
+	}
 }
 
 // renderError shows a failure. A page that failed for a passing reason keeps refreshing itself.
@@ -84,7 +106,7 @@ func (c *call) renderError(p page, err error) {
 	// The page shows the submitted body again, so that the user does not lose an edit.
 	v.Data = string(c.body)
 	v.Err = c.discloseError(err)
-	v.Live = p.load != nil && p.refreshes() && v.Err.Status == http.StatusServiceUnavailable
+	v.Live = p.refreshes() && v.Err.Status == http.StatusServiceUnavailable
 	if v.SignIn && (errors.Is(err, ErrUnauthenticated) || errors.Is(err, ErrForbidden)) {
 		c.render(v, "sign-in")
 		return

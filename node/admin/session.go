@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"path"
 	"slices"
+	"strings"
 
 	"github.com/oarlock/oarlock/node"
 )
@@ -35,13 +37,37 @@ func (c *call) signIn() {
 		return
 	}
 	c.setSession(base64.RawURLEncoding.EncodeToString([]byte(token)), 0)
-	allowed := slices.DeleteFunc(pages(), func(p page) bool { return p.Parent != "" || !c.access.Has(p.permission) })
-	next := homePage
-	if len(allowed) > 0 {
-		wanted := slices.IndexFunc(allowed, func(p page) bool { return p.Name == c.r.URL.Query().Get("next") })
-		next = allowed[max(wanted, 0)].Name
+	c.redirect(c.checkedAddress(c.r.URL.Query().Get("next")))
+}
+
+// pageAfterSignIn returns the relative address to return to after signing in from the current request.
+func (c *call) pageAfterSignIn(section string) string {
+	switch name := path.Base(c.r.URL.Path); {
+	case name == "sign-in":
+		return c.r.URL.Query().Get("next")
+	case c.r.Method == http.MethodPost: // A link cannot repeat the form.
+		return section
+	default:
+		return (&url.URL{Path: name, RawQuery: c.r.URL.RawQuery}).String()
 	}
-	c.redirect(next)
+}
+
+// checkedAddress returns the address if it names a page or confirmation that the sender may see, and otherwise
+// the first such page. Anyone can write a link, so the result must never lead to another site.
+func (c *call) checkedAddress(address string) string {
+	allowed := slices.DeleteFunc(pages(), func(p page) bool { return !c.access.Has(p.permission) })
+	name, rawQuery, _ := strings.Cut(address, "?")
+	_, isAction := actions()[name]
+	query, err := url.ParseQuery(rawQuery)
+	isAllowed := isAction || slices.ContainsFunc(allowed, func(p page) bool { return p.Name == name })
+	if isAllowed && err == nil {
+		query.Del("done") // A link must not claim that a change was made.
+		return (&url.URL{Path: name, RawQuery: query.Encode()}).String()
+	}
+	if at := slices.IndexFunc(allowed, func(p page) bool { return p.Parent == "" }); at >= 0 {
+		return allowed[at].Name
+	}
+	return homePage
 }
 
 func (c *call) checkSignIn() (token string, err error) {

@@ -1,19 +1,18 @@
 package admin
 
 import (
-	"cmp"
 	"context"
-	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // systemPatience keeps a summary from waiting for a new owner of the system shard.
 const systemPatience = time.Second
+
+// healthLifetime is how long a call relies on a verdict that all shards have owners.
+const healthLifetime = 2 * time.Second
 
 // Status summarizes the cluster. Only Recovered grows with the number of shards. See
 // [node.Health] for the verdict and the failure tolerance.
@@ -41,14 +40,16 @@ type Status struct {
 	Restored *Restored `json:"restored,omitempty"`
 	// Recovered lists the shards that have been recovered, and says which of them hold their jobs.
 	Recovered []node.RecoveredShard `json:"recovered,omitempty"`
-	// LastBackup is zero if there was no backup, or if the system shard does not answer.
+	// LastBackup is zero if there was no backup.
 	LastBackup time.Time `json:"last_backup,omitzero"`
-	// LastVerified is [node.Node.LastVerified], or zero if the system shard does not answer.
+	// LastVerified is [node.Node.LastVerified].
 	LastVerified time.Time `json:"last_verified,omitzero"`
-	// Upgrade is nil if no newer format waits, or if the system shard does not answer.
+	// Upgrade is nil if no newer format waits.
 	Upgrade *Upgrade `json:"upgrade,omitempty"`
-	// Loops has the loops of package sweep that have run lately. It is empty unless all shards answer.
+	// Loops has the loops of package sweep that have run lately.
 	Loops []Loop `json:"loops,omitempty"`
+	// Unread says which of the four fields above are empty only because they could not be read.
+	Unread Unread `json:"unread,omitzero"`
 	// Pending is [node.Status.Pending].
 	Pending []string `json:"pending,omitempty"`
 
@@ -61,6 +62,15 @@ type Status struct {
 	Members []Member `json:"members"`
 }
 
+// Unread marks the fields of a [Status] that could not be read. Loops needs all shards, and the others need
+// the system shard.
+type Unread struct {
+	LastBackup   bool `json:"last_backup,omitempty"`
+	LastVerified bool `json:"last_verified,omitempty"`
+	Upgrade      bool `json:"upgrade,omitempty"`
+	Loops        bool `json:"loops,omitempty"`
+}
+
 // Restored describes the restore that created the cluster; see [node.Restoration].
 type Restored struct {
 	FromCluster string    `json:"from_cluster"`
@@ -68,84 +78,16 @@ type Restored struct {
 	BackupTime  time.Time `json:"backup_time,omitzero"`
 }
 
-// A Member is a node of the cluster; see [node.MemberHealth].
-type Member struct {
-	ID         string            `json:"id"`
-	Name       string            `json:"name"` // the UUID if the name is unknown
-	Addr       string            `json:"addr"`
-	Zone       string            `json:"zone,omitempty"`
-	Tags       map[string]string `json:"tags,omitempty"`
-	State      string            `json:"state"` // alive, suspect, failed or left
-	Up         bool              `json:"up"`
-	Draining   bool              `json:"draining,omitempty"`
-	NoReplicas bool              `json:"no_replicas,omitempty"`
-	Removed    bool              `json:"removed,omitempty"`
-	Disk       string            `json:"disk,omitempty"`  // low, stalled or empty
-	Unfit      node.UnfitReason  `json:"unfit,omitempty"` // empty if the node is fit for work
-	Release    string            `json:"release,omitempty"`
-	Security   string            `json:"security,omitempty"`
-	Format     uint32            `json:"format"`
-	// Owned and Replicas include the system shard.
-	Owned    int `json:"owned"`
-	Replicas int `json:"replicas"`
-	Lagging  int `json:"lagging,omitempty"` // replicas that do not follow the log
-	// OwnsSystemShard is always false in the answer of a node up to release 0.8.0.
-	OwnsSystemShard bool `json:"owns_system_shard,omitempty"`
-}
-
-// A Shard describes a shard's owner and replicas. Shard 0 is the system shard.
-type Shard struct {
-	Shard            int           `json:"shard"`
-	Owner            string        `json:"owner"` // node name; empty if no owner answered
-	Token            node.Token    `json:"token,string"`
-	Revision         node.Revision `json:"revision,string"`
-	FailureTolerance int           `json:"failure_tolerance"`
-	Replicas         []Replica     `json:"replicas"`
-	MajorityZone     string        `json:"majority_zone,omitempty"` // see node.ShardHealth
-}
-
-// A Replica is a shard's copy on one node.
-type Replica struct {
-	Node  string `json:"node"` // name
-	ID    string `json:"id"`   // the node's UUID
-	Role  string `json:"role"` // voter, joining or leaving
-	Up    bool   `json:"up"`
-	Owner bool   `json:"owner,omitempty"`
-	// Lagging means that the node is up, but the replica does not follow the log.
-	Lagging bool `json:"lagging,omitempty"`
-}
-
-// A Move is a [node.Move] with node names in place of UUIDs.
-type Move struct {
-	Shard int      `json:"shard"`
-	From  []string `json:"from"`
-	To    []string `json:"to"`
-	Why   string   `json:"why"`
-	Busy  bool     `json:"busy"`
-}
-
 // Status returns the health of the cluster. An unhealthy cluster is not an error.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	return get[Status](ctx, c, "status", nil)
 }
 
-// Members returns the nodes of the cluster, sorted by name.
-func (c *Client) Members(ctx context.Context) ([]Member, error) {
-	return getItems[Member](ctx, c, "members")
-}
-
-// Shards returns all shards, starting with the system shard.
-func (c *Client) Shards(ctx context.Context) ([]Shard, error) {
-	return getItems[Shard](ctx, c, "shards")
-}
-
-// Plan returns the replica moves that are in progress or due; see [node.Node.Plan].
-func (c *Client) Plan(ctx context.Context) ([]Move, error) { return getItems[Move](ctx, c, "plan") }
-
-// clusterHealth returns the same result throughout a call, so that the parts of a page agree. All routes
-// and pages get the health here, without the texts that the sender may not see.
+// clusterHealth returns the same result to the parts of a page, so that they agree. It asks again after slow
+// reads, because an outage may have delayed them. All routes and pages get the health here, without the
+// texts that the sender may not see.
 func (c *call) clusterHealth() (node.Health, error) {
-	if c.seenHealth == nil {
+	if c.seenHealth == nil || c.seenHealth.Verdict != node.VerdictUnavailable && time.Since(c.seenAt) > c.allow(healthLifetime) {
 		h, err := c.health.get(c.ctx(), c.node.Health)
 		if err != nil {
 			return h, err
@@ -153,6 +95,7 @@ func (c *call) clusterHealth() (node.Health, error) {
 		h.Problems = c.discloseAll(h.Problems)
 		h.Warnings = c.discloseAll(h.Warnings)
 		c.seenHealth = &h
+		c.seenAt = time.Now()
 	}
 	return *c.seenHealth, nil
 }
@@ -181,13 +124,6 @@ func (c *call) statusOf(h node.Health) Status {
 	} else if s.JobsHeld {
 		s.Warnings = append([]string{"jobs are held after a restore: none runs until they are resumed"}, s.Warnings...)
 	}
-	if hasSystemOwner(h) {
-		ctx, cancel := context.WithTimeout(c.ctx(), bridge.Allow(c.node, systemPatience))
-		defer cancel()
-		s.LastBackup, _ = c.node.LastBackup(ctx) // The status is useful without it.
-		s.LastVerified, _ = c.node.LastVerified(ctx)
-		s.Upgrade = c.pendingUpgrade(ctx)
-	}
 	for _, shard := range h.Shards[min(1, len(h.Shards)):] {
 		s.Shards++
 		if shard.Owner == "" {
@@ -199,107 +135,29 @@ func (c *call) statusOf(h node.Health) Status {
 			s.ShardsMoving++
 		}
 	}
-	if s.ShardsWithoutOwner == 0 {
-		s.Loops = c.loops()
-	}
+	c.readStored(&s, h)
 	return s
 }
 
+// readStored fills in the fields that the cluster stores. The status is useful without them, so it does not
+// wait for a shard without an owner.
+func (c *call) readStored(s *Status, h node.Health) {
+	s.Unread = Unread{LastBackup: true, LastVerified: true, Upgrade: true, Loops: true}
+	var err error
+	if hasSystemOwner(h) {
+		ctx, cancel := context.WithTimeout(c.ctx(), c.allow(systemPatience))
+		defer cancel()
+		s.LastBackup, err = c.node.LastBackup(ctx)
+		s.Unread.LastBackup = err != nil
+		s.LastVerified, err = c.node.LastVerified(ctx)
+		s.Unread.LastVerified = err != nil
+		s.Upgrade, err = c.pendingUpgrade(ctx)
+		s.Unread.Upgrade = err != nil
+	}
+	if s.Shards > 0 && s.ShardsWithoutOwner == 0 {
+		s.Loops, err = c.loops()
+		s.Unread.Loops = err != nil
+	}
+}
+
 func hasSystemOwner(h node.Health) bool { return len(h.Shards) > 0 && h.Shards[0].Owner != "" }
-
-func (c *call) members() ([]Member, error) {
-	h, err := c.clusterHealth()
-	return membersOf(h), err
-}
-
-func membersOf(h node.Health) []Member {
-	var members []Member
-	for _, m := range h.Members {
-		member := Member{
-			ID: m.ID, Name: m.Label(), Addr: m.Addr, Zone: m.Zone, Tags: m.Tags, State: m.State.String(),
-			Up: m.Up, Draining: m.Draining, NoReplicas: m.NoReplicas, Removed: m.Removed, Unfit: m.Unfit,
-			Security: string(m.Security), Format: m.Format, Owned: m.Owned, Replicas: m.Replicas, Lagging: m.Lagging,
-			Release: m.Release, OwnsSystemShard: hasSystemOwner(h) && h.Shards[0].Owner == m.ID,
-		}
-		if m.DiskStalled {
-			member.Disk = "stalled"
-		} else if m.DiskLow {
-			member.Disk = "low"
-		}
-		members = append(members, member)
-	}
-	return members
-}
-
-// ownedUserShards counts a member's shards as Status.Shards does, without the system shard.
-func ownedUserShards(m Member) int {
-	if m.OwnsSystemShard {
-		return m.Owned - 1
-	}
-	return m.Owned
-}
-
-func (c *call) shards() ([]Shard, error) {
-	h, err := c.clusterHealth()
-	return c.shardsOf(h), err
-}
-
-func (c *call) shardsOf(h node.Health) []Shard {
-	name := c.nodeNames()
-	var shards []Shard
-	for _, s := range h.Shards {
-		shard := Shard{Shard: s.Shard, Owner: name(s.Owner), Token: s.Token, Revision: s.Revision, FailureTolerance: s.FailureTolerance, MajorityZone: s.MajorityZone}
-		for _, r := range s.Replicas {
-			shard.Replicas = append(shard.Replicas, Replica{Node: name(r.Node), ID: r.Node, Role: string(r.Role), Up: r.Up, Lagging: r.Lagging, Owner: r.Node == s.Owner})
-		}
-		shards = append(shards, shard)
-	}
-	return shards
-}
-
-func (c *call) plan() ([]Move, error) { return c.planWithin(c.ctx()) }
-
-func (c *call) planWithin(ctx context.Context) ([]Move, error) {
-	planned, err := c.node.Plan(ctx)
-	name := c.distinctNames()
-	names := func(ids []string) []string {
-		all := []string{}
-		for _, id := range ids {
-			all = append(all, name(id))
-		}
-		return all
-	}
-	uuids := regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
-	var moves []Move
-	for _, m := range planned {
-		moves = append(moves, Move{Shard: m.Shard, From: names(m.From), To: names(m.To), Why: uuids.ReplaceAllStringFunc(m.Why, name), Busy: m.Busy})
-	}
-	return moves, err
-}
-
-// distinctNames is nodeNames, but adds the start of the UUID to an absent node whose name a running node
-// has taken. A plan would otherwise move a replica from "n2" to "n2".
-func (c *call) distinctNames() func(id string) string {
-	name := c.nodeNames()
-	running := map[string][]string{} // UUIDs by name
-	for m := range c.node.Members() {
-		if m.State == node.MemberAlive {
-			running[m.Name] = append(running[m.Name], m.ID)
-		}
-	}
-	return func(id string) string {
-		if ids := running[name(id)]; len(ids) > 0 && !slices.Contains(ids, id) {
-			return fmt.Sprintf("%s (%.8s)", name(id), id)
-		}
-		return name(id)
-	}
-}
-
-// nodeNames returns a function that maps a node's UUID to its name, if that is known.
-func (c *call) nodeNames() func(id string) string {
-	names := map[string]string{}
-	for m := range c.node.Members() {
-		names[m.ID] = m.Name
-	}
-	return func(id string) string { return cmp.Or(names[id], id) }
-}

@@ -15,11 +15,11 @@ func (c *Client) FinishUpgrade(ctx context.Context) error { return post(ctx, c, 
 
 func (c *call) finishUpgrade() error { return c.node.FinishUpgrade(c.ctx()) }
 
-// pendingUpgrade returns nil if no format waits, or if the system shard does not answer.
-func (c *call) pendingUpgrade(ctx context.Context) *Upgrade {
+// pendingUpgrade returns nil if no format waits.
+func (c *call) pendingUpgrade(ctx context.Context) (*Upgrade, error) {
 	u, err := c.node.UpgradeStatus(ctx)
 	if err != nil || u.Format == 0 {
-		return nil
+		return nil, err
 	}
-	return &Upgrade{Format: u.Format, Remaining: seconds(u.Remaining), Obstacles: u.Obstacles}
+	return &Upgrade{Format: u.Format, Remaining: seconds(u.Remaining), Obstacles: u.Obstacles}, nil
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/discovery"
-	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 const (
@@ -77,7 +76,29 @@ func (c *call) overview() (overview, error) {
 	if err != nil {
 		return overview{}, err
 	}
-	o := overview{Dense: len(h.Shards) > numberedCells, Moves: c.moveTable(h, overviewMoves)}
+	var o overview
+	var reading sync.WaitGroup // Its goroutines stop at the timeouts of their reads.
+	reading.Go(func() { o.Moves = c.moveTable(h, overviewMoves) })
+	reading.Go(func() { o.Tasks = c.overviewTasks(h) })
+	o.Pools = c.overviewPools(h)
+	reading.Wait()
+	h, err = c.clusterHealth() // The grid must agree with the verdict, which is newer after slow reads.
+	if err != nil {
+		return overview{}, err
+	}
+	o.placeShards(h)
+	if c.activity != nil {
+		o.Graphs = c.activity.graphs(time.Now(), c.node.Timeline())
+	}
+	o.Events, err = c.events()
+	o.Events = o.Events[:min(len(o.Events), overviewEvents)]
+	return o, err
+}
+
+// placeShards counts the nodes and fills the grid.
+func (o *overview) placeShards(h node.Health) {
+	o.Dense = len(h.Shards) > numberedCells
+	o.Ownerless = ownerlessShards(h)
 	cells := map[string][]string{}
 	for _, m := range memberRowsOf(h) {
 		if m.Up {
@@ -92,9 +113,6 @@ func (c *call) overview() (overview, error) {
 		}
 	}
 	for _, s := range h.Shards {
-		if s.Owner == "" {
-			o.Ownerless = append(o.Ownerless, s.Shard)
-		}
 		for _, r := range s.Replicas {
 			switch row := cells[r.Node]; {
 			case row == nil:
@@ -107,16 +125,6 @@ func (c *call) overview() (overview, error) {
 			}
 		}
 	}
-	if c.activity != nil {
-		o.Graphs = c.activity.graphs(time.Now(), c.node.Timeline())
-	}
-	var reading sync.WaitGroup
-	reading.Go(func() { o.Tasks = c.overviewTasks(h) }) // Stops at the timeouts of its reads.
-	o.Pools = c.overviewPools(h)
-	reading.Wait()
-	o.Events, err = c.events()
-	o.Events = o.Events[:min(len(o.Events), overviewEvents)]
-	return o, err
 }
 
 // overviewPools does not wait for shards without an owner, because the overview matters most then.
@@ -138,7 +146,7 @@ func (c *call) moveTable(h node.Health, limit int) moveTable {
 	if !hasSystemOwner(h) {
 		return moveTable{Unknown: true}
 	}
-	ctx, cancel := context.WithTimeout(c.ctx(), bridge.Allow(c.node, systemPatience))
+	ctx, cancel := context.WithTimeout(c.ctx(), c.allow(systemPatience))
 	defer cancel()
 	moves, err := c.planWithin(ctx)
 	rebuild, _ := rebuildProspects(h)
@@ -225,13 +233,18 @@ type recordView struct {
 	Shown  string
 	// Plain reports whether Shown is the value itself, which a text field can then edit without loss.
 	Plain bool
+
+	// If the record does not exist, Elsewhere has its namesakes in other shards.
+	Elsewhere Page[Record]
+	// Creatable is false if the key has selected the shard, and the service may store the record in another.
+	// A second record would never be read.
+	Creatable bool
 }
 
 func (c *call) recordView() (recordView, error) {
 	rec, err := c.getRecord()
 	if errors.Is(err, node.ErrNotFound) {
-		s, key := c.recordKey()
-		return recordView{Record: Record{Shard: s.ID(), Key: Text(key)}, Plain: true}, nil
+		return c.missingRecord()
 	}
 	if err != nil {
 		return recordView{}, err
@@ -243,4 +256,14 @@ func (c *call) recordView() (recordView, error) {
 		v.Shown = strconv.Quote(value)
 	}
 	return v, nil
+}
+
+func (c *call) missingRecord() (recordView, error) {
+	s, key := c.recordKey()
+	elsewhere, err := c.recordsNamed(key, shardPatience)
+	nowhere := len(elsewhere.Items) == 0 && len(elsewhere.Unavailable) == 0
+	return recordView{
+		Record: Record{Shard: s.ID(), Key: Text(key)}, Plain: true,
+		Elsewhere: elsewhere, Creatable: nowhere || c.selectedShard() != nil,
+	}, err
 }

@@ -119,11 +119,11 @@ func (c *call) watch() error {
 	return c.streamChanges(ctx, changes)
 }
 
-// watchStarts checks that every shard answers, and fixes the revision at which its watch begins.
+// watchStarts checks the prefix and that every shard answers, and fixes the revision at which its watch begins.
 func (c *call) watchStarts(shards []*node.Shard, o node.WatchOptions) ([]node.WatchOptions, error) {
 	starts, errs := syncx.TryMap(shards, func(s *node.Shard) (node.WatchOptions, error) {
 		start := o
-		list, err := s.List(c.ctx(), "", &node.ListOptions{Limit: 1, KeysOnly: true})
+		list, err := s.List(c.ctx(), c.query.Get("prefix"), &node.ListOptions{Limit: 1, KeysOnly: true})
 		if err == nil && o.From == 0 && !o.Initial {
 			start.From = list.Revision + 1
 		}

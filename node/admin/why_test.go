@@ -279,7 +279,7 @@ func TestWhy_ManyMovesWithoutQuorum(t *testing.T) {
 			}
 		}
 		system := harness.Inspect(c.Node(0)).SystemShard().(*node.Shard)
-		if got := must(system.List(t.Context(), "", nil)).Revision; got > 12 {
+		if got := must(system.List(t.Context(), "", nil)).Revision - node.Revision(bridge.ClusterBase(c.Node(0))); got > 12 {
 			t.Errorf("got %d revisions, want at most 12", got)
 		}
 		applied := c.Node(0).Status().Shards[0].Applied

@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"context"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -11,7 +13,11 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 )
 
-const maxStatusMembers = 15
+const (
+	maxStatusMembers = 15
+	// restartPatience keeps the status from waiting for a node that is catching up, or for a new planner.
+	restartPatience = 3 * time.Second
+)
 
 // A verdictError carries an unhealthy verdict to ExitCode.
 type verdictError struct{ verdict node.Verdict }
@@ -22,7 +28,8 @@ func (a *app) statusCommand() *cobra.Command {
 	return a.remote(&cobra.Command{
 		Use:   "status",
 		Short: "Show whether the cluster is healthy, and how many nodes may fail",
-		Long: `Show whether the cluster is healthy, and how many more nodes may fail.
+		Long: `Show whether the cluster is healthy, and how many more nodes may fail. The
+second line says whether a node may be restarted, by the rule of the wait command.
 
 The exit code is 0 if the cluster is healthy, 2 if it is degraded, 3 if a shard
 is unavailable, and 1 if the node did not answer.`,
@@ -31,13 +38,25 @@ is unavailable, and 1 if the node did not answer.`,
 		if err != nil {
 			return err
 		}
-		if err := r.result(s, func() { r.out.status(s) }); err != nil || s.Healthy {
+		show := func() {
+			r.out.line("%v", r.out.headline(s))
+			r.out.line("%v", r.adviseOnRestart(s))
+			r.out.status(s)
+		}
+		if err := r.result(s, show); err != nil || s.Healthy {
 			return err
 		}
 		// The output already shows the verdict. The error only sets the exit code.
 		r.cmd.SilenceErrors = true
 		return &verdictError{s.Verdict}
 	})
+}
+
+// adviseOnRestart checks only the node that has answered, because a silent node would delay the status.
+func (r *run) adviseOnRestart(s admin.Status) string {
+	ctx, cancel := context.WithTimeout(r.ctx, restartPatience)
+	defer cancel()
+	return s.DescribeRestart(s.CheckRestart(ctx, r.client.Startup, r.client.Plan))
 }
 
 // headline returns the verdict and the failure tolerance.
@@ -64,9 +83,8 @@ func (s *stream) headline(st admin.Status) safe {
 	return text("%v: %v (failure tolerance %v)", safe(word), detail, max(st.FailureTolerance, 0))
 }
 
-// status prints a summary whose length does not depend on the number of shards.
+// status prints what follows the headline. Its length does not depend on the number of shards.
 func (s *stream) status(st admin.Status) {
-	s.line("%v", s.headline(st))
 	notes(s, "Problems", st.Problems)
 	notes(s, "Warnings", st.Warnings)
 	s.line("")
@@ -87,6 +105,7 @@ func (s *stream) status(st admin.Status) {
 		if !st.LastBackup.IsZero() {
 			s.line("Backup:   %v", date(st.LastBackup))
 		}
+		s.unread(st.Unread)
 	}
 	if st.Restored != nil {
 		s.line("Restored: %v, from a backup of %v", date(st.Restored.Time), date(st.Restored.BackupTime))
@@ -115,6 +134,22 @@ func (s *stream) status(st admin.Status) {
 	t.flush()
 	if more := len(members) - maxStatusMembers; more > 0 {
 		s.line("and %v more; the members command lists them all", more)
+	}
+}
+
+// unread names the lines that are missing only because shards did not answer.
+func (s *stream) unread(u admin.Unread) {
+	var parts []string
+	for part, isUnread := range map[string]bool{
+		"a pending upgrade": u.Upgrade, "the last backup": u.LastBackup, "the last verification": u.LastVerified, "the loops": u.Loops,
+	} {
+		if isUnread {
+			parts = append(parts, part)
+		}
+	}
+	if len(parts) > 0 {
+		slices.Sort(parts)
+		s.line("Unknown:  shards do not answer, so these cannot be read: %v", join(parts))
 	}
 }
 

@@ -1,11 +1,9 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -83,54 +81,24 @@ func (r *run) settled(availableOnly bool) (s admin.Status, silent []string, err 
 	if err == nil {
 		s, err = ask(r, r.client.Status)
 	}
-	switch {
-	case err != nil:
+	if err != nil || availableOnly && s.Verdict != node.VerdictUnavailable {
 		return s, nil, err
-	case availableOnly && s.Verdict != node.VerdictUnavailable:
-		return s, nil, nil
-	case !s.Healthy && !s.OnlyWorkFails:
-		return s, nil, fmt.Errorf("%w: %s", &verdictError{s.Verdict}, joinSome(s.Problems, 1))
 	}
-	for _, c := range r.clients {
-		if c != r.client && !r.answers(c) {
-			silent = append(silent, printable.URL(c.URL))
-		} else if err := r.do(c.Startup); err != nil {
-			return s, nil, err
+	startup := func(context.Context) error {
+		for _, c := range r.clients {
+			if c != r.client && !r.answers(c) {
+				silent = append(silent, printable.URL(c.URL))
+			} else if err := r.do(c.Startup); err != nil {
+				return err
+			}
 		}
+		return nil
 	}
-	moves, err := ask(r, r.client.Plan)
-	if err == nil && len(moves) > 0 {
-		err = errors.New(describeMoves(moves))
+	err = s.CheckRestart(r.ctx, startup, func(context.Context) ([]admin.Move, error) { return ask(r, r.client.Plan) })
+	if errors.Is(err, admin.ErrUnhealthy) {
+		err = base.Mark(err, &verdictError{s.Verdict})
 	}
 	return s, silent, err
-}
-
-// describeMoves names the shards that are left to move, grouped by their reasons.
-func describeMoves(moves []admin.Move) string {
-	const maxReasons = 3
-	var all []int
-	var reasons []string
-	shards := map[string][]int{} // by reason
-	for _, m := range moves {
-		why := cmp.Or(m.Why, "the move is in progress") // The plan has no reason for a move that has begun.
-		if shards[why] == nil {
-			reasons = append(reasons, why)
-		}
-		shards[why] = append(shards[why], m.Shard)
-		all = append(all, m.Shard)
-	}
-	total := base.WithSystemShard(all, func(user []int) string { return count(len(user), "shard") })
-	if len(reasons) == 1 {
-		return fmt.Sprintf("%s left to move: %s", total, reasons[0])
-	}
-	var groups []string
-	for _, why := range reasons[:min(len(reasons), maxReasons)] {
-		groups = append(groups, fmt.Sprintf("%s: %s", base.WithSystemShard(shards[why], base.ShardList), why))
-	}
-	if more := len(reasons) - maxReasons; more > 0 {
-		groups = append(groups, "the plan command lists "+count(more, "more reason"))
-	}
-	return fmt.Sprintf("%s left to move: %s", total, strings.Join(groups, "; "))
 }
 
 // answers reports whether a node's admin API answers at all.

@@ -8,24 +8,6 @@ import (
 	"github.com/oarlock/oarlock/node/admin"
 )
 
-// Each shard that wait names has its own reason.
-func TestDescribeMoves(t *testing.T) {
-	for want, moves := range map[string][]admin.Move{
-		"2 shards left to move: the move is in progress": {{Shard: 3, Busy: true}, {Shard: 1, Busy: true}},
-		"the system shard left to move: grow":            {{Why: "grow"}},
-		"2 shards and the system shard left to move: shard 2 and the system shard: grow; shard 1: balance": {
-			{Why: "grow"}, {Shard: 1, Why: "balance"}, {Shard: 2, Why: "grow"},
-		},
-		"4 shards left to move: shard 1: a; shard 2: b; shard 3: c; the plan command lists 1 more reason": {
-			{Shard: 1, Why: "a"}, {Shard: 2, Why: "b"}, {Shard: 3, Why: "c"}, {Shard: 4, Why: "d"},
-		},
-	} {
-		if got := describeMoves(moves); got != want {
-			t.Errorf("%+v: got %q, want %q", moves, got, want)
-		}
-	}
-}
-
 // The commands explain their numbers in words.
 func TestOutput_PlainWords(t *testing.T) {
 	members := []admin.Member{{Name: "a", Owned: 17, Replicas: 17, OwnsSystemShard: true}}
@@ -50,5 +32,14 @@ func TestOutput_PlainWords(t *testing.T) {
 		if out, code := execute(t, s.URL, strings.Fields(row.command)...); code != ExitOK || !regexp.MustCompile(row.want).MatchString(out) {
 			t.Errorf("%s: got exit code %d and:\n%s\nwant success and %q", row.command, code, out, row.want)
 		}
+	}
+}
+
+// The status says what it could not read, so that a missing line does not look like a missing backup.
+func TestOutput_Unread(t *testing.T) {
+	var out strings.Builder
+	newStream(&out).status(admin.Status{Cluster: "c", Unread: admin.Unread{LastBackup: true, Loops: true}})
+	if want := "cannot be read: the last backup, the loops\n"; !strings.Contains(out.String(), want) {
+		t.Errorf("got %q, want %q", &out, want)
 	}
 }

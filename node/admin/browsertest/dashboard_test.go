@@ -24,6 +24,7 @@ const hostile = "<img src=x onerror='window.injected=1'>\x1b[31m\xff"
 
 // An operator signs in, frees a stuck lock with the keyboard, and watches a node die.
 func TestDashboard(t *testing.T) {
+	t.Parallel()
 	cl := newCluster(t, 4, patientConfig(16))
 	populate(t, cl)
 	stuck := must(cl.nodes[1].Shard("acme").Lock(t.Context(), "invoice/acme", nil))

@@ -5,6 +5,11 @@
 const root = document.documentElement;
 const byId = (id) => document.getElementById(id);
 
+// Times in milliseconds.
+const refreshPause = 1500;
+const answerPatience = 5000; // The answer takes 3 s in an outage, because the node waits for the owners.
+const answerTimeout = 30000;
+
 // Storage may be disabled. The theme then follows the system again on the next page.
 try {
   root.dataset.theme = localStorage.getItem("oarlock-theme") ?? "";
@@ -29,76 +34,126 @@ function setUpTheme() {
 // signInFromAddress reports whether the address had a token. The token leaves the history at once.
 function signInFromAddress() {
   if (!location.hash.startsWith("#token=")) return false;
-  const token = decodeURIComponent(location.hash.slice("#token=".length));
+  let token = location.hash.slice("#token=".length);
   history.replaceState(null, "", location.pathname + location.search);
-  const action = "sign-in?next=" + location.pathname.split("/").pop();
-  const form = Object.assign(document.createElement("form"), { method: "post", action });
+  try {
+    token = decodeURIComponent(token);
+  } catch {} // The token has a percent sign that was pasted without an escape.
+  const form = Object.assign(document.createElement("form"), { method: "post", action: byId("main").dataset.signIn });
   form.append(Object.assign(document.createElement("input"), { type: "hidden", name: "token", value: token }));
   document.body.append(form);
   form.submit();
   return true;
 }
 
-// update replaces the live regions that have changed. It keeps the focus and any selected text.
-function update(page) {
-  for (const region of document.querySelectorAll("[data-live]")) {
-    const next = page.getElementById(region.id);
-    const selection = getSelection();
-    if (next.isEqualNode(region) || (!selection.isCollapsed && region.contains(selection.anchorNode))) continue;
-    const links = (node) => [...node.querySelectorAll("a")];
-    const href = document.activeElement.getAttribute("href");
-    const same = (node) => links(node).filter((a) => a.getAttribute("href") === href);
-    const focused = same(region).indexOf(document.activeElement);
-    region.className = next.className;
-    region.replaceChildren(...next.childNodes);
-    if (focused >= 0) (same(region)[focused] ?? same(region)[0] ?? byId("main")).focus({ preventScroll: true });
-  }
+// patch gives a node the children of next. It replaces only what differs, so that other text stays selected.
+function patch(node, next) {
+  const wanted = [...next.childNodes];
+  for (const surplus of [...node.childNodes].slice(wanted.length)) surplus.remove();
+  wanted.forEach((child, i) => {
+    const old = node.childNodes[i];
+    if (old?.nodeName === "DETAILS" && child.nodeName === "DETAILS") child.open = old.open;
+    if (!old) node.append(child);
+    else if (old.cloneNode().isEqualNode(child.cloneNode())) patch(old, child);
+    else old.replaceWith(child);
+  });
 }
 
-// load fetches the page again, or repeats its form, and shows the result.
+// update brings a live region up to date. The focus stays on a link with the same target, so that Enter
+// never acts on a row that has moved there.
+function update(region, next) {
+  const href = document.activeElement.getAttribute("href");
+  const same = () => [...region.querySelectorAll("a")].filter((a) => a.getAttribute("href") === href);
+  const focused = same().indexOf(document.activeElement);
+  region.className = next.className;
+  patch(region, next);
+  if (focused >= 0) (same()[focused] ?? same()[0] ?? byId("main")).focus({ preventScroll: true });
+}
+
+// A page that cannot be loaded again, such as an editor, takes only the verdict from another page.
+const takesOnlyVerdict = (form) => !form && !("refresh" in document.body.dataset);
+const liveRegions = (form) => [...document.querySelectorAll(takesOnlyVerdict(form) ? "#chip, #alerts" : "[data-live]")];
+
+// load fetches the page again, or repeats its form, and shows the result. It returns why the page's content
+// is not current, or "". The verdict is updated even then.
 async function load(form) {
-  const response = await fetch(form ? form.action : location.href, {
+  const response = await fetch(form?.action ?? (takesOnlyVerdict(form) ? "timeline" : location.href), {
     method: form ? "POST" : "GET",
-    signal: AbortSignal.timeout(30000),
+    signal: AbortSignal.timeout(answerTimeout),
   });
-  if (response.redirected) return location.replace(response.url);
+  if (response.redirected && !takesOnlyVerdict(form)) {
+    location.replace(response.url);
+    return "";
+  }
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
-  if ([...document.querySelectorAll("[data-live]")].every((region) => page.getElementById(region.id))) return update(page);
+  if (!page.getElementById("alerts")) throw new Error("the answer has status " + response.status + ", and is not from the node");
+  const regions = liveRegions(form);
   const error = page.querySelector("#error .notice");
-  if (error || !page.getElementById("main")) throw new Error(error?.textContent ?? "status " + response.status);
-  if (form) form.submit();
-  else location.reload(); // The session has ended, or an error has passed.
+  if (!error && !regions.every((region) => page.getElementById(region.id))) {
+    if (form) form.submit();
+    else location.reload(); // The session has ended, or an error has passed.
+    return "";
+  }
+  let problem = "";
+  for (const region of regions) {
+    const next = page.getElementById(region.id);
+    if (next) update(region, next);
+    else problem = error.textContent;
+    region.toggleAttribute("data-stale", !next);
+  }
+  return problem;
+}
+
+// showStale says since when the page is stale, and why. An empty cause removes the notice.
+function showStale(since, cause) {
+  const text = cause && `Not updated since ${since.toISOString().slice(0, 19).replace("T", " ")} UTC: ${cause}`;
+  if (byId("offline").textContent !== text) byId("offline").textContent = text;
+  byId("offline").hidden = !text;
 }
 
 async function keepFresh(form) {
+  let updated = new Date();
   let paused = false;
+  const markStale = (cause) => {
+    for (const region of liveRegions(form)) region.toggleAttribute("data-stale", true);
+    showStale(updated, cause);
+  };
   byId("pause")?.addEventListener("click", (event) => {
     paused = !paused;
     event.target.textContent = paused ? "Resume updates" : "Pause updates";
     event.target.classList.toggle("primary", paused);
+    markStale(paused ? "updates are paused" : "waiting for the next update");
   });
   byId("pause")?.removeAttribute("hidden");
-  for (let updated = new Date(), took = 0; ; ) {
-    await new Promise((resolve) => setTimeout(resolve, 1500 + Math.min(2 * took, 3500)));
+  // A hidden tab or a sleeping computer makes no requests, so its page is old when the user returns.
+  const checkAge = () => {
+    const isOld = Date.now() - updated > 2 * answerPatience + refreshPause;
+    if (isOld && byId("offline").hidden) markStale("waiting for the next update");
+  };
+  document.addEventListener("visibilitychange", checkAge);
+  for (let took = 0; ; ) {
+    // A node that answers slowly is asked less often.
+    await new Promise((resolve) => setTimeout(resolve, refreshPause + Math.min(took, refreshPause)));
+    checkAge();
     if (!form && (paused || document.hidden)) continue;
     const began = performance.now();
-    let problem = "";
+    const overdue = setTimeout(markStale, answerPatience, "the node does not answer");
     try {
-      await load(form);
-      updated = new Date();
+      const problem = await load(form);
+      if (!problem) updated = new Date();
+      showStale(updated, problem);
     } catch (error) {
-      const cause = error instanceof TypeError ? "the node does not answer" : error.message;
-      problem = `Not updated since ${updated.toISOString().slice(11, 19)} UTC: ${cause}`;
+      markStale(error.name === "Error" ? error.message : "the node does not answer");
     }
+    clearTimeout(overdue);
+    if (paused) markStale("updates are paused");
     took = performance.now() - began;
-    if (byId("offline").textContent !== problem) byId("offline").textContent = problem;
-    byId("offline").hidden = !problem;
-    document.body.classList.toggle("stale", Boolean(problem));
   }
 }
 
 document.addEventListener("DOMContentLoaded", () => {
   if (signInFromAddress()) return;
+  addEventListener("hashchange", signInFromAddress); // Adding a fragment to an open page loads nothing.
   setUpTheme();
   const address = new URL(location.href);
   if (address.searchParams.has("done")) {
@@ -106,5 +161,5 @@ document.addEventListener("DOMContentLoaded", () => {
     history.replaceState(null, "", location.href.replace(/[?&]done=[a-z-]*$/, ""));
   }
   const form = document.querySelector("form[data-repeat]");
-  if (form || "refresh" in document.body.dataset) keepFresh(form);
+  if (form || "refresh" in document.body.dataset || byId("chip").hasChildNodes()) keepFresh(form);
 });

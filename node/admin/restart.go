@@ -1,0 +1,103 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+)
+
+// ErrUnhealthy matches the error of [Status.CheckRestart] if the cluster's verdict is the obstacle.
+var ErrUnhealthy = errors.New("the cluster is not healthy")
+
+// CheckRestart returns nil if the next node may be stopped, and otherwise the reason. It is the rule of
+// "oarlock wait": nothing but the service's own work fails, the restarted node has caught up, and no
+// replica has to move. startup and plan are usually [Client.Startup] and [Client.Plan]. They are called
+// only as far as needed, and their errors are returned. The end of ctx counts as a reason.
+func (s Status) CheckRestart(ctx context.Context, startup func(context.Context) error, plan func(context.Context) ([]Move, error)) error {
+	if !s.Healthy && !s.OnlyWorkFails {
+		return base.Mark(fmt.Errorf("the cluster is %s: %s", s.Verdict, firstProblem(s.Problems)), ErrUnhealthy)
+	}
+	if err := startup(ctx); err != nil {
+		return explainDeadline(ctx, err, "the node has not confirmed yet that it has caught up")
+	}
+	moves, err := plan(ctx)
+	if err != nil {
+		return explainDeadline(ctx, err, "it is not known yet whether replicas have to move")
+	}
+	if len(moves) > 0 {
+		return errors.New(describeMoves(moves))
+	}
+	return nil
+}
+
+// explainDeadline replaces the text of an error that only names the request that ctx has interrupted.
+func explainDeadline(ctx context.Context, err error, text string) error {
+	if ctx.Err() != nil {
+		return base.Mark(errors.New(text), err)
+	}
+	return err
+}
+
+// DescribeRestart puts the result of [Status.CheckRestart] into one sentence for people.
+func (s Status) DescribeRestart(obstacle error) string {
+	switch {
+	case obstacle != nil:
+		return "Do not restart a running node now: " + errorOf(obstacle).Message + "."
+	case s.FailureTolerance <= 0: // The rule allows this, because such a cluster could otherwise never be upgraded.
+		return "One node may be restarted now, but shards can stop until it is back."
+	}
+	return "One node may be restarted now."
+}
+
+// A restartAdvice is the sentence of Status.DescribeRestart on a page.
+type restartAdvice struct {
+	Text    string
+	Allowed bool
+}
+
+// adviseOnRestart does not wait for a node that is catching up, because that would delay the verdict.
+func (c *call) adviseOnRestart(s Status) restartAdvice {
+	ctx, cancel := context.WithTimeout(c.ctx(), c.allow(systemPatience))
+	defer cancel()
+	obstacle := s.CheckRestart(ctx, c.node.CheckStartup, c.planWithin)
+	return restartAdvice{Text: c.disclose(s.DescribeRestart(obstacle)), Allowed: obstacle == nil}
+}
+
+func firstProblem(problems []string) string {
+	if len(problems) > 1 {
+		return fmt.Sprintf("%s (and %s)", problems[0], count(len(problems)-1, "more problem"))
+	}
+	return strings.Join(problems, "")
+}
+
+// describeMoves names the shards that are left to move, grouped by their reasons.
+func describeMoves(moves []Move) string {
+	const maxReasons = 3
+	var all []int
+	var reasons []string
+	shards := map[string][]int{} // by reason
+	for _, m := range moves {
+		why := cmp.Or(m.Why, "the move is in progress") // The plan has no reason for a move that has begun.
+		if shards[why] == nil {
+			reasons = append(reasons, why)
+		}
+		shards[why] = append(shards[why], m.Shard)
+		all = append(all, m.Shard)
+	}
+	total := base.WithSystemShard(all, func(user []int) string { return count(len(user), "shard") })
+	if len(reasons) == 1 {
+		return fmt.Sprintf("%s left to move: %s", total, reasons[0])
+	}
+	var groups []string
+	for _, why := range reasons[:min(len(reasons), maxReasons)] {
+		groups = append(groups, fmt.Sprintf("%s: %s", base.WithSystemShard(shards[why], base.ShardList), why))
+	}
+	if more := len(reasons) - maxReasons; more > 0 {
+		groups = append(groups, "the plan command lists "+count(more, "more reason"))
+	}
+	return fmt.Sprintf("%s left to move: %s", total, strings.Join(groups, "; "))
+}

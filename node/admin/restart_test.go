@@ -1,0 +1,78 @@
+package admin_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/nodetest"
+)
+
+// The sentence allows a restart only if the cluster is healthy, the node has caught up and no replica has to
+// move. Each shard that is left to move has its own reason.
+func TestStatus_CheckRestart(t *testing.T) {
+	const refusal = "Do not restart a running node now: "
+	healthy := admin.Status{Healthy: true, FailureTolerance: 1}
+	for name, tt := range map[string]struct {
+		status           admin.Status
+		startup, planErr error
+		moves            []admin.Move
+		isLate           bool
+		want             string
+	}{
+		"Healthy":     {status: healthy, want: "One node may be restarted now."},
+		"FailingWork": {status: admin.Status{OnlyWorkFails: true, FailureTolerance: 1}, want: "One node may be restarted now."},
+		"NoTolerance": {status: admin.Status{Healthy: true}, want: "One node may be restarted now, but shards can stop until it is back."},
+		"Degraded": {
+			status: admin.Status{Verdict: node.VerdictDegraded, FailureTolerance: 1, Problems: []string{"a", "b"}},
+			want:   refusal + "the cluster is degraded: a (and 1 more problem).",
+		},
+		"CatchingUp":  {status: healthy, startup: errors.New("catching up"), want: refusal + "catching up."},
+		"LateStartup": {status: healthy, startup: context.Canceled, isLate: true, want: refusal + "the node has not confirmed yet that it has caught up."},
+		"LatePlan":    {status: healthy, planErr: context.Canceled, isLate: true, want: refusal + "it is not known yet whether replicas have to move."},
+		"Moving": {
+			status: healthy, moves: []admin.Move{{Shard: 3, Busy: true}, {Shard: 1, Busy: true}},
+			want: refusal + "2 shards left to move: the move is in progress.",
+		},
+		"SystemShard": {status: healthy, moves: []admin.Move{{Why: "grow"}}, want: refusal + "the system shard left to move: grow."},
+		"TwoReasons": {
+			status: healthy, moves: []admin.Move{{Why: "grow"}, {Shard: 1, Why: "balance"}, {Shard: 2, Why: "grow"}},
+			want: refusal + "2 shards and the system shard left to move: shard 2 and the system shard: grow; shard 1: balance.",
+		},
+		"ManyReasons": {
+			status: healthy, moves: []admin.Move{{Shard: 1, Why: "a"}, {Shard: 2, Why: "b"}, {Shard: 3, Why: "c"}, {Shard: 4, Why: "d"}},
+			want: refusal + "4 shards left to move: shard 1: a; shard 2: b; shard 3: c; the plan command lists 1 more reason.",
+		},
+	} {
+		ctx, cancel := context.WithCancel(t.Context())
+		if tt.isLate {
+			cancel()
+		}
+		err := tt.status.CheckRestart(ctx, func(context.Context) error { return tt.startup },
+			func(context.Context) ([]admin.Move, error) { return tt.moves, tt.planErr })
+		cancel()
+		if got := tt.status.DescribeRestart(err); got != tt.want {
+			t.Errorf("%s: got %q, want %q", name, got, tt.want)
+		}
+		if got, want := errors.Is(err, admin.ErrUnhealthy), name == "Degraded"; got != want {
+			t.Errorf("%s: got ErrUnhealthy: %v, want %v", name, got, want)
+		}
+	}
+}
+
+// A healthy cluster whose replicas have to move neither allows a restart nor promises to survive a failure.
+func TestDashboard_RestartWaitsForMoves(t *testing.T) {
+	const allowed, survives, refused = "One node may be restarted now.", "survives the failure", "left to move"
+	harness.Run(t, 3, &nodetest.Options{Shards: 4}, func(t *testing.T, c *nodetest.Cluster) {
+		s := serve(t, c.Node(0), tokens())
+		c.Await("nothing is left to wait for", func() bool { return s.Startup(t.Context()) == nil && len(must(s.Plan(t.Context()))) == 0 })
+		s.wantOverview([]string{allowed, survives}, []string{"Do not restart"})
+		c.Add(nil)
+		c.Await("moves are planned", func() bool { return len(must(s.Plan(t.Context()))) > 0 })
+		s.wantOverview([]string{"<h1>healthy", "Do not restart", refused}, []string{allowed, survives})
+		s.want("GET ui/nodes", "", 200, refused)
+	})
+}
