@@ -214,6 +214,6 @@ func recoveryConsequences() []string {
 		"All holds in these shards are lost. Those that a copy knows are waited out for their TTL and lock-delay. Others are only fenced.",
 		"Jobs, schedules and alarms of these shards are held until you resume jobs. Those whose completion was lost run again, unless you mark them complete. Tasks are not held, and run once their former holds have been waited out.",
 		"If writes were lost, messages between entities of these shards and other shards may be lost or take effect twice.",
-		"Unique IDs from these shards jump to 19 digits. If writes were lost, IDs may repeat with NoJump or on clients before release 0.6.0, and your own counters go back.",
+		"Unique IDs from these shards jump to 19 digits. If writes were lost, IDs may repeat with NoJump, and your own counters go back.",
 	}
 }

@@ -23,10 +23,5 @@ func forwardMutants() []mutant {
 		testPkg: scenarios, run: "TestNode_ForwardTo_RunsOnce", check: "/everything: the handler ran",
 		from: "s.strays.Add(1)",
 		to:   "s.strays.Add(0)",
-	}, {
-		name: "forward-runs-unaccepted-request", pkg: "node/internal/client/forward",
-		testPkg: scenarios, run: "TestNode_Forward_RewrittenRequestRunsOnce/tag", check: "the handler ran",
-		from: "case c.passedPath.Load() == nil &&",
-		to:   "case false &&",
 	}}
 }

@@ -1,7 +1,7 @@
 package wire
 
 // FromClock reports whether the plan bootstraps a cluster with a base from the clock. Such a plan
-// describes a restore of no cluster, because older releases preserve and obey that description.
+// describes a restore of no cluster.
 func (x *Plan) FromClock() bool {
 	return x.GetRestored() != nil && x.GetRestored().GetFromCluster() == ""
 }
