@@ -21,7 +21,7 @@ func TestProcess_Quickstart_Unfenced(t *testing.T) {
 	if held == nil {
 		t.Fatalf("the story names no held customer:\n%s", out)
 	}
-	want := regexp.MustCompile(held[1] + `: the charge by app-\d under token \d+ was overwritten by app-\d under the older token \d+\n`)
+	want := regexp.MustCompile(held[1] + `: the charge by app-\d under token …\d+ was overwritten by app-\d under the older token …\d+\n`)
 	if !want.MatchString(out) {
 		t.Errorf("the audit does not say %q:\n%s", want, out)
 	}

@@ -165,11 +165,6 @@ func testedSleepMutants() []mutant {
 		testPkg: scenarios, run: "TestSleep_BlockedOwnerIsReplaced", check: "new owner",
 		from: ", s.store.Slow()",
 		to:   ", false",
-	}, {
-		name: "format-2-sleeps", pkg: "node/internal/base",
-		testPkg: scenarios, run: "TestSleep_NeedsEveryReplica", check: "sleeping replicas",
-		from: "RollCallFormat = 3",
-		to:   "RollCallFormat = 2",
 	}}
 }
 

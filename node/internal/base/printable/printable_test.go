@@ -10,7 +10,8 @@ func TestJSON(t *testing.T) {
 	const value, want = "é\u009b\u202e\U000e0001🚣", "\"é\\u009b\\u202e\\udb40\\udc01🚣\"\n"
 	got := JSON([]byte(`"` + value + "\"\n"))
 	var decoded string
-	if err := json.Unmarshal(got, &decoded); string(got) != want || decoded != value {
+	err := json.Unmarshal(got, &decoded)
+	if string(got) != want || decoded != value {
 		t.Errorf("got %q, which means %q (%v), want %q", got, decoded, err, want)
 	}
 }
