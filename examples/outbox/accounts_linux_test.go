@@ -27,7 +27,7 @@ import (
 const (
 	accountsChild = "accounts"
 	accountShards = 16
-	day           = 24 * time.Hour
+	decade        = 87600 * time.Hour
 	addDay        = "UPDATE accounts SET days = days + 1, round = $2 WHERE id = $1 AND round < $2"
 )
 
@@ -54,10 +54,9 @@ func listAccounts(ctx context.Context, db *pgxpool.Pool, query string, args ...a
 	})
 }
 
-// nightlyLoop returns a loop without Do, whose next round is due in twelve hours.
-func nightlyLoop(name string, db *pgxpool.Pool) sweep.Loop {
-	later := time.Now().Add(day / 2).Truncate(time.Hour)
-	l := sweep.Loop{Name: name, Every: day, Offset: later.Sub(later.Truncate(day))}
+// accountsLoop returns a loop without Do, whose second round is years away.
+func accountsLoop(name string, db *pgxpool.Pool) sweep.Loop {
+	l := sweep.Loop{Name: name, Every: decade}
 	l.Page = func(ctx context.Context, p sweep.Part, after string) ([]string, error) {
 		return listAccounts(ctx, db, "SELECT id FROM accounts WHERE shard = $1 AND id > $2 ORDER BY id LIMIT 1000", p.Index(), cmp.Or(after, "0"))
 	}
@@ -72,8 +71,7 @@ func runAccounts() {
 			return err
 		}
 		work, _ := time.ParseDuration(os.Getenv("WORK"))
-		l := nightlyLoop("nightly", db)
-		l.Offset, _ = time.ParseDuration(os.Getenv("OFFSET"))
+		l := accountsLoop("nightly", db)
 		l.Do = func(ctx context.Context, p sweep.Part, id string) error {
 			time.Sleep(work)
 			tag, err := db.Exec(ctx, addDay, id, p.Round())
@@ -98,7 +96,6 @@ func TestLoop_Processes(t *testing.T) {
 	}
 	db := newDatabase(t)
 	fillAccounts(t, db, rows)
-	offset := nightlyLoop("", nil).Offset
 	binds, dirs, processes := make([]string, 3), make([]string, 3), make([]*process, 3)
 	for i := range binds {
 		binds[i] = freeAddress(t)
@@ -106,7 +103,7 @@ func TestLoop_Processes(t *testing.T) {
 	}
 	start := func(i int) {
 		processes[i] = startProcess(t, fmt.Sprint("app-", i), func(span) {}, "env", "-i", childVariable+"="+accountsChild,
-			"DATABASE="+db.dsn, "WORK="+work.String(), "OFFSET="+offset.String(), os.Args[0], "--dir", dirs[i], "--bind", binds[i],
+			"DATABASE="+db.dsn, "WORK="+work.String(), os.Args[0], "--dir", dirs[i], "--bind", binds[i],
 			"--join", binds[0], "--join", binds[1], "--bootstrap=3", "--http=127.0.0.1:0", "--listen=127.0.0.1:0", "--shutdown-delay=0s")
 	}
 	awaitPercent := func(percent int) {
@@ -174,7 +171,7 @@ func BenchmarkLoop_AgainstPool(b *testing.B) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		var done atomic.Int64
-		l := nightlyLoop(fmt.Sprint("round-", len(ratios)), db)
+		l := accountsLoop(fmt.Sprint("round-", len(ratios)), db)
 		l.Do = func(ctx context.Context, p sweep.Part, id string) error {
 			_, err := db.Exec(ctx, addDay, id, p.Round())
 			if err == nil && done.Add(1) == rows {

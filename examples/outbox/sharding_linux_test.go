@@ -3,10 +3,23 @@
 package main
 
 import (
+	"context"
+	"database/sql"
+	"errors"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	_ "github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/sweep"
 )
 
 // shardingMain runs the samples of the guide to sharding, after it has added 200 customers.
@@ -31,14 +44,24 @@ func main() {
 }
 `
 
-// The loop of the guide to sharding bills each customer once in its first round, although one row is bad and
-// another is locked. An owner finds its rows through the index.
+// guideToLoops returns the part of the guide to sharding that is about loops.
+func guideToLoops(t *testing.T) string {
+	page, _, _ := strings.Cut(readGuide(t, "sharding.md"), "## Calling the owner")
+	return page
+}
+
+// With the guide's Page, the loop of the guide to sharding bills each customer once in its first round, although
+// one row is bad and another is locked. An owner finds its rows through the index.
 func TestGuide_Sharding(t *testing.T) {
 	t.Parallel()
 	db := newDatabase(t)
-	page, _, _ := strings.Cut(readGuide(t, "sharding.md"), "## Calling the owner")
+	page := guideToLoops(t)
 	// A round of a minute could begin again at any moment. A round of ten years does not.
-	program := buildGuide(t, shardingMain+strings.Replace(blocks(page, "go"), "Every: time.Minute", "Every: 87600 * time.Hour", 1))
+	code := strings.Replace(blocks(page, "go"), "Every: time.Minute", "Every: 87600 * time.Hour", 1)
+	const paged = `billing.Keys = nil
+		billing.Page = func(ctx context.Context, p sweep.Part, after string) ([]string, error) { return pageCustomers(ctx, db, p, after) }
+		return billing.Run`
+	program := buildGuide(t, shardingMain+strings.Replace(code, "return billing.Run", paged, 1))
 	_, err := db.pool.Exec(t.Context(), blocks(page, "sql")+`
 		ALTER TABLE customers ALTER used SET DEFAULT 7, ADD writes int DEFAULT 0, ADD CHECK (name <> 'customer-0' OR billed = 0);
 		CREATE FUNCTION count_write() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.writes := OLD.writes + 1; RETURN NEW; END';
@@ -60,12 +83,94 @@ func TestGuide_Sharding(t *testing.T) {
 
 	_, err = db.pool.Exec(t.Context(), "INSERT INTO customers (name, shard) SELECT i::text, i % 16 + 1 FROM generate_series(1, 20000) i; ANALYZE")
 	must(t, err)
-	_, query, _ := strings.Cut(page, `QueryContext(ctx, "`)
-	query, _, _ = strings.Cut(query, `"`)
+	db.wantIndex(regexp.MustCompile(`SELECT name FROM customers WHERE [^"]*`).FindString(page), "customers_shard_name_idx")
+}
+
+// wantIndex checks that a query for a page uses an index.
+func (d *database) wantIndex(query, index string) {
+	d.t.Helper()
 	var plan any
-	must(t, db.pool.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+query, 3, "").Scan(&plan))
-	if !strings.Contains(fmt.Sprint(plan), "customers_shard_name_idx") {
-		t.Errorf("%s: got the plan %v, want the index", query, plan)
+	must(d.t, d.pool.QueryRow(d.t.Context(), "EXPLAIN (FORMAT JSON) "+query, "", 3).Scan(&plan))
+	if !strings.Contains(fmt.Sprint(plan), index) {
+		d.t.Errorf("%s: got the plan %v, want the index %s", query, plan, index)
+	}
+}
+
+// The guide's queries for integers and UUIDs list each row once, with and without a shard column. The rows include
+// zero and the extremes of each type.
+func TestGuide_ShardingQueries(t *testing.T) {
+	t.Parallel()
+	const shards = 8
+	ctx, server := t.Context(), newDatabase(t)
+	_, err := server.pool.Exec(ctx, `
+		CREATE TABLE accounts (id bigint PRIMARY KEY, shard int);
+		INSERT INTO accounts SELECT generate_series(-150, 150) UNION VALUES (-9223372036854775808), (9223372036854775807);
+		CREATE TABLE devices (id uuid PRIMARY KEY, shard int);
+		INSERT INTO devices SELECT md5(i::text)::uuid FROM generate_series(1, 300) i UNION VALUES (repeat('0', 32)::uuid), (repeat('f', 32)::uuid)`)
+	must(t, err)
+	db, err := sql.Open("pgx", server.dsn)
+	must(t, err)
+	defer db.Close()
+	n, err := node.Open(ctx, node.Config{Name: "guide", Dir: t.TempDir(), Bind: "127.0.0.1:0", Bootstrap: 1, Shards: shards, Logger: hclog.NewNullLogger()})
+	must(t, err)
+	defer n.Close()
+
+	for _, table := range []string{"accounts", "devices"} {
+		all, err := listKeys(ctx, db, "SELECT id FROM "+table)
+		must(t, err)
+		for _, key := range all {
+			_, err = db.ExecContext(ctx, "UPDATE "+table+" SET shard = $2 WHERE id::text = $1", key, node.ShardOf(key, shards))
+			must(t, err)
+		}
+		query := regexp.MustCompile("SELECT id FROM " + table + " .*").FindString(guideToLoops(t))
+		short := strings.Replace(query, "LIMIT 1000", "LIMIT 5", 1)
+		wantEachKeyOnce(t, n, table+"-selected", all, func(ctx context.Context, p sweep.Part, after string) ([]string, error) {
+			return listKeys(ctx, db, short, after, p.Index())
+		})
+		wantEachKeyOnce(t, n, table+"-filtered", all, func(ctx context.Context, p sweep.Part, after string) ([]string, error) {
+			keys, err := listKeys(ctx, db, strings.Replace(short, "AND shard = $2", "", 1), after)
+			return slices.DeleteFunc(keys, func(key string) bool { return !p.Contains(key) }), err
+		})
+		_, err = db.ExecContext(ctx, "CREATE INDEX by_shard_"+table+" ON "+table+" (shard, id); ANALYZE")
+		must(t, err)
+		server.wantIndex(short, "by_shard_"+table)
+	}
+}
+
+// listKeys scans keys into strings, as the guide's function list does.
+func listKeys(ctx context.Context, db *sql.DB, query string, args ...any) (keys []string, _ error) {
+	rows, err := db.QueryContext(ctx, query, args...)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		keys = append(keys, "")
+		err = errors.Join(err, rows.Scan(&keys[len(keys)-1]))
+	}
+	return keys, errors.Join(err, rows.Err())
+}
+
+// wantEachKeyOnce runs a loop until it has made as many calls as there are keys.
+func wantEachKeyOnce(t *testing.T, n *node.Node, name string, want []string, page func(context.Context, sweep.Part, string) ([]string, error)) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var mu sync.Mutex // guards got
+	var got []string
+	l := sweep.Loop{Name: name, Every: decade, Page: page}
+	l.Do = func(_ context.Context, _ sweep.Part, key string) error {
+		mu.Lock()
+		defer mu.Unlock()
+		got = append(got, key)
+		if len(got) == len(want) {
+			cancel()
+		}
+		return nil
+	}
+	l.Run(ctx, n)
+	slices.Sort(got)
+	if !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+		t.Errorf("%s: got calls for %q, want one for each of the %d rows", name, got, len(want))
 	}
 }
 
@@ -73,7 +178,7 @@ func TestGuide_Sharding(t *testing.T) {
 func TestGuide_ShardingWithFewCustomers(t *testing.T) {
 	t.Parallel()
 	db := newDatabase(t)
-	page, _, _ := strings.Cut(readGuide(t, "sharding.md"), "## Calling the owner")
+	page := guideToLoops(t)
 	program := buildGuide(t, strings.Replace(shardingMain, "range 200", "range 2", 1)+blocks(page, "go"))
 	_, err := db.pool.Exec(t.Context(), blocks(page, "sql")+"ALTER TABLE customers DROP billed")
 	must(t, err)

@@ -19,7 +19,7 @@ import (
 func TestStatus_Loops(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := serve(t, c.Node(0), tokens())
-		l := sweep.Loop{Name: "<x-bad>/nightly", Every: 24 * time.Hour, Offset: 2 * time.Hour}
+		l := sweep.Loop{Name: "<x-bad>/nightly", Every: 24 * time.Hour}
 		l.Keys = func(context.Context) ([]string, error) { return []string{"good", "bad"}, nil }
 		l.Do = func(_ context.Context, _ sweep.Part, key string) error {
 			if key == "bad" {
@@ -37,9 +37,9 @@ func TestStatus_Loops(t *testing.T) {
 				t.Errorf("the page does not escape the name:\n%s", body)
 			}
 		}
-		want := admin.Loop{Name: l.Name, Every: 24 * 3600, Round: time.Date(1999, 12, 31, 2, 0, 0, 0, time.UTC)}
+		want := admin.Loop{Name: l.Name, Every: 24 * 3600, Round: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)}
 		time.Sleep(15 * time.Second)
-		wantLoop(want, "round of 1999-12-31 02:00:00 running")
+		wantLoop(want, "round of 2000-01-01 00:00:00 running")
 		time.Sleep(30 * time.Second)
 		want.Finished = want.Round
 		want.Failing = 1

@@ -1,7 +1,9 @@
 package sweep
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
@@ -28,21 +30,60 @@ const (
 // Between comparisons, the time advances by the monotonic clock, so a step of the wall clock has no effect.
 type clock struct {
 	node      *node.Node
+	loop      string
+	own       string // the node's name
 	wall      func() time.Time
 	comparing syncx.Mutex
-	latest    atomic.Pointer[reading]
+	latest    atomic.Pointer[comparison]
 }
 
-// A reading is a wall clock's value at a local, monotonic time.
-type reading struct{ value, at time.Time }
+// A reading is the value of a node's wall clock at a local, monotonic time.
+type reading struct {
+	node      string
+	value, at time.Time
+}
 
 func (r reading) now() time.Time { return r.value.Add(time.Since(r.at)) }
 
-// now may only be called after refresh has succeeded.
-func (c *clock) now() time.Time { return c.latest.Load().now() }
+// A comparison is the result of asking the clocks once. It is immutable.
+type comparison struct {
+	at     time.Time
+	chosen reading
+	// upper is the median, or the later of the two middle clocks.
+	upper reading
+	// hasPeers means that the node has had peers, and isConfirmed that it has had none or that one has answered.
+	hasPeers, isConfirmed bool
+}
+
+func (c *clock) init(n *node.Node, loop string, wall func() time.Time) {
+	c.node = n
+	c.loop = loop
+	c.own = cmp.Or(n.Name(), n.ID())
+	c.wall = wall
+	c.comparing.Init()
+}
+
+// now, like the other methods that read the time, may only be called after refresh has succeeded.
+func (c *clock) now() time.Time { return c.latest.Load().chosen.now() }
 
 // expiry returns when the clocks must be compared again.
 func (c *clock) expiry() time.Time { return c.latest.Load().at.Add(clockLife) }
+
+// confirmsBefore reports whether most clocks agree that t is in the future.
+func (c *clock) confirmsBefore(t time.Time) bool {
+	latest := c.latest.Load()
+	return latest.isConfirmed && latest.upper.now().Before(t) && latest.chosen.now().Before(t)
+}
+
+// prefer breaks a tie between two clocks, if only the later clock has reached a time that is known to have passed.
+func (c *clock) prefer(passed time.Time) {
+	latest := c.latest.Load()
+	if latest.chosen.now().Before(passed) && !latest.upper.now().Before(passed) {
+		next := *latest
+		next.chosen = latest.upper
+		c.latest.CompareAndSwap(latest, &next) // A newer comparison is checked when that one expires.
+	}
+}
 
 // refresh compares the clocks, unless that has happened recently. It fails only if ctx ends.
 func (c *clock) refresh(ctx context.Context) error {
@@ -50,27 +91,51 @@ func (c *clock) refresh(ctx context.Context) error {
 		return err
 	}
 	defer c.comparing.Unlock()
-	previous := c.latest.Load()
-	if previous != nil && time.Since(previous.at) < clockLife {
+	if previous := c.latest.Load(); previous != nil && time.Since(previous.at) < clockLife {
 		return nil
 	}
-	times, asked := c.askPeers(ctx)
+	readings, asked := c.askPeers(ctx)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	times = append(times, c.wall().Round(0))
-	if previous != nil && asked > 0 && len(times) == 1 {
-		times[0] = previous.now() // Silent peers must not leave the decision to a clock that they had outvoted.
-	} else if previous != nil && len(times)%2 == 0 {
-		times = append(times, previous.now()) // The previous result breaks a tie.
+	readings = append(readings, reading{node: c.own, value: c.wall().Round(0), at: time.Now()})
+	slices.SortFunc(readings, compareReadings)
+	lower := readings[(len(readings)-1)/2]
+	upper := readings[len(readings)/2]
+	// Of two clocks, the later one is the riskier.
+	next := &comparison{at: time.Now(), chosen: lower, upper: upper, hasPeers: asked > 0}
+	if previous := c.latest.Load(); previous != nil {
+		next.hasPeers = next.hasPeers || previous.hasPeers
+		if asked > 0 && len(readings) == 1 { // Silent peers must not leave the decision to a clock that they had outvoted.
+			next.chosen = previous.chosen
+		} else { // The previous result breaks a tie.
+			next.chosen = slices.SortedFunc(slices.Values([]reading{lower, upper, previous.chosen}), compareReadings)[1]
+		}
 	}
-	slices.SortFunc(times, time.Time.Compare)
-	c.latest.Store(&reading{value: times[(len(times)-1)/2], at: time.Now()}) // Of two clocks, the later one is the riskier.
+	next.isConfirmed = len(readings) > 1 || !next.hasPeers
+	c.latest.Store(next)
+	c.warnOfTie(lower, upper)
 	return nil
 }
 
-// askPeers returns the times of those peers that answer. Releases up to 0.9.0 do not.
-func (c *clock) askPeers(ctx context.Context) (times []time.Time, asked int) {
+func compareReadings(a, b reading) int { return a.now().Compare(b.now()) }
+
+func (c *clock) warnOfTie(lower, upper reading) {
+	text := ""
+	if upper.now().Sub(lower.now()) > clockLife {
+		text = fmt.Sprintf("the clock of node %s is more than a minute behind that of node %s, and loop %q has no majority for either: "+
+			"correct the wrong clock", lower.node, upper.node, c.loop)
+	}
+	c.warn(text)
+}
+
+// warn sets the clock's warning, or ends it if the text is empty.
+func (c *clock) warn(text string) {
+	bridge.Of(c.node).Runtime.Failures.SetWarning(base.Work{Kind: base.WorkLoop, Name: "clock", Key: c.loop}, text)
+}
+
+// askPeers returns the readings of those peers that answer.
+func (c *clock) askPeers(ctx context.Context) (answered []reading, asked int) {
 	peers := slices.DeleteFunc(slices.Collect(c.node.Members()), func(m node.Member) bool {
 		return m.State != node.MemberAlive || m.ID == c.node.ID()
 	})
@@ -78,18 +143,18 @@ func (c *clock) askPeers(ctx context.Context) (times []time.Time, asked int) {
 	peers = peers[:min(len(peers), maxClocks)]
 	ctx, cancel := context.WithTimeout(base.InBackground(ctx), bridge.Allow(c.node, clockPatience))
 	defer cancel()
-	readings, errs := syncx.TryMap(peers, func(m node.Member) (r reading, _ error) {
+	readings, errs := syncx.TryMap(peers, func(m node.Member) (reading, error) {
 		answer, err := c.node.Ask(ctx, m.ID, base.ClockTopic, nil)
+		r := reading{node: m.Label(), at: time.Now()}
 		if err == nil {
-			r.at = time.Now()
 			err = r.value.UnmarshalBinary(answer)
 		}
 		return r, err
 	})
 	for i, r := range readings {
 		if errs[i] == nil {
-			times = append(times, r.now())
+			answered = append(answered, r)
 		}
 	}
-	return times, len(peers)
+	return answered, len(peers)
 }

@@ -153,3 +153,42 @@ func TestLoop_BrokenReleaseInRound(t *testing.T) {
 		}
 	})
 }
+
+// A release that fails for each key that needs work stays unready, although Do succeeds for each repeated key.
+func TestLoop_BrokenReleaseBesideGuard(t *testing.T) {
+	long := setting{Loop: hourly(2), customers: 3000, work: 200 * time.Millisecond}
+	broken := failing(workOn2)
+	for title, test := range map[string]struct {
+		setting
+		replace func(f *fleet)
+	}{
+		"RoundIsNear": {setting{Loop: sweep.Loop{Every: time.Minute}, customers: 300}, func(f *fleet) { f.restart(2, broken, 0) }},
+		"InRound":     {long, func(f *fleet) { f.restart(2, broken, 0) }},
+		"SmallShardHasFinished": {long, func(f *fleet) {
+			small := map[int]int{}
+			f.redeclare(func() {
+				f.keepKeys(func(shard, owner int, key string) bool {
+					small[owner] = cmp.Or(small[owner], shard)
+					return small[owner] != shard || key < customer(60)
+				})
+			})
+			f.restart(2, broken, 0)
+		}},
+		"RoundIsListedAgain": {long, func(f *fleet) {
+			f.paged = true
+			f.restart(2, broken, 0)
+		}},
+	} {
+		test.guard = true
+		t.Run(title, func(t *testing.T) {
+			withFleet(t, test.setting, func(t *testing.T, f *fleet) {
+				time.Sleep(15 * time.Second)
+				test.replace(f)
+				if took := f.awaitReady(2, 80*time.Second); took < 80*time.Second {
+					t.Errorf("the broken process was ready after %v", took)
+				}
+				f.awaitServed(3*time.Minute, nil) // The work has moved.
+			})
+		})
+	}
+}

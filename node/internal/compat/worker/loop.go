@@ -11,11 +11,9 @@ import (
 )
 
 // runLoop slowly visits the keys in the request's value, and counts the visits in a record for each key. The
-// next round is due in twelve hours.
+// rounds are ten years apart.
 func runLoop(n *node.Node, q protocol.Request) error {
-	const day = 24 * time.Hour
-	later := time.Now().Add(day / 2)
-	l := sweep.Loop{Name: q.Key, Every: day, Offset: later.Sub(later.Truncate(day)), Concurrency: 1}
+	l := sweep.Loop{Name: q.Key, Every: 3650 * 24 * time.Hour, Concurrency: 1}
 	l.Keys = func(context.Context) ([]string, error) { return strings.Fields(q.Value), nil }
 	l.Do = func(ctx context.Context, p sweep.Part, key string) error {
 		time.Sleep(50 * time.Millisecond)

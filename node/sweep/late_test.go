@@ -1,0 +1,87 @@
+//go:build integration
+
+package sweep_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node/sweep"
+)
+
+// runOtherLoop makes every node a worker.
+func (f *fleet) runOtherLoop() {
+	other := validLoop()
+	other.Name = "other"
+	for _, n := range f.Nodes() {
+		go other.Run(f.t.Context(), n) // Stops with the test.
+	}
+}
+
+func (f *fleet) wantLate(isLate bool, when string) {
+	f.t.Helper()
+	if got := f.summary(); (got.Late > 0) != isLate {
+		f.t.Errorf("%s: got %+v, want late %v", when, got, isLate)
+	}
+}
+
+// A loop is late if and only if keys go unserved.
+func TestLoop_Late(t *testing.T) {
+	daily := sweep.Loop{Every: day, Offset: time.Minute, Concurrency: 1}
+	for title, test := range map[string]struct {
+		setting
+		play func(f *fleet)
+	}{
+		"NobodyBeginsRound": {setting{Loop: daily}, func(f *fleet) {
+			time.Sleep(5 * time.Second)
+			f.stopAll()
+			sleepUntil(110 * time.Second)
+			f.wantLate(false, "within the allowance")
+			sleepUntil(130 * time.Second)
+			f.wantLate(true, "after the allowance")
+			f.startAll()
+			time.Sleep(15 * time.Second)
+			f.wantLate(false, "after the round")
+		}},
+		"NobodyBeginsLaterRound": {setting{Loop: sweep.Loop{Every: 5 * time.Minute}}, func(f *fleet) {
+			time.Sleep(5 * time.Second)
+			f.stopAll()
+			sleepUntil(370 * time.Second)
+			f.wantLate(true, "70 s after the due time")
+		}},
+		"NobodyContinuesRound": {setting{Loop: sweep.Loop{Every: day, Timeout: time.Hour, Concurrency: 1}, work: 30 * time.Minute}, func(f *fleet) {
+			time.Sleep(6 * time.Minute)
+			f.wantLate(false, "in a slow round")
+			f.stopAll()
+			time.Sleep(6 * time.Minute)
+			f.wantLate(true, "in an abandoned round")
+		}},
+		"FirstRoundNeverEnds": {setting{Loop: sweep.Loop{Every: time.Minute, Timeout: time.Hour}, fault: hanging(workFor(isCustomer(7)))}, func(f *fleet) {
+			sleepUntil(195 * time.Second)
+			if got := f.summary(); got.Late < 2*time.Minute {
+				f.t.Errorf("got %+v, want a loop that is two minutes late", got)
+			}
+		}},
+		"EveryRises": {setting{Loop: sweep.Loop{Every: time.Minute}}, func(f *fleet) {
+			sleepUntil(70 * time.Second)
+			f.redeclare(func() { f.Every = day })
+			time.Sleep(3 * time.Minute)
+			if got := f.summary(); got.Late != 0 || got.Every != day {
+				f.t.Errorf("got %+v, want a daily loop that is not late", got)
+			}
+		}},
+		"EveryFalls": {setting{Loop: sweep.Loop{Every: day, Timeout: time.Minute}, work: 20 * time.Second}, func(f *fleet) {
+			sleepUntil(3 * time.Minute)
+			f.redeclare(func() { f.Every = time.Minute })
+			time.Sleep(15 * time.Second)
+			f.wantLate(false, "in the first short round")
+		}},
+	} {
+		test.nodes = 1
+		test.shards = 2
+		test.customers = 10
+		t.Run(title, func(t *testing.T) {
+			withFleet(t, test.setting, func(_ *testing.T, f *fleet) { test.play(f) })
+		})
+	}
+}

@@ -1,0 +1,207 @@
+//go:build integration
+
+package sweep_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+)
+
+// A story of TestLoop_Invariant adapts a random setting, and returns what happens to the fleet. Node 0 stays up,
+// because the auditor reads through it.
+type story func(s *setting, r *rand.Rand) (play func(a *auditor))
+
+func pick[T any](r *rand.Rand, all ...T) T { return all[r.IntN(len(all))] }
+
+func seconds(r *rand.Rand, least, most int) time.Duration {
+	return time.Duration(least*1000+r.IntN((most-least)*1000)) * time.Millisecond
+}
+
+// replace restarts a node, and returns how long it took to get ready, or limit.
+func (a *auditor) replace(i int, next fault, limit time.Duration) time.Duration {
+	a.restart(i, next, 0)
+	a.follow(a.Node(i))
+	return a.awaitReady(i, limit)
+}
+
+func (a *auditor) crash(i int, down time.Duration) {
+	a.kill(i)
+	time.Sleep(down)
+	a.Restart(i)
+	a.follow(a.Node(i))
+	a.start(i)
+}
+
+// randomFaults mixes outages, bad keys and slow keys with crashes, and with releases that change the declaration.
+func randomFaults(_ *setting, r *rand.Rand) func(*auditor) {
+	return func(a *auditor) {
+		for range 8 {
+			name, next := randomFault(r)
+			a.setFault(next)
+			time.Sleep(seconds(r, 0, 30))
+			i, event := 1+r.IntN(2), r.IntN(4)
+			a.t.Logf("%v: %s, then event %d on node %d", time.Now().Format(time.TimeOnly), name, event, i)
+			switch event {
+			case 0:
+				a.replace(i, next, 0)
+			case 1:
+				a.crash(i, seconds(r, 0, 10))
+			case 2:
+				a.paged = !a.paged
+				a.Concurrency = 2 + r.IntN(8)
+				a.replace(i, next, 0)
+			}
+			time.Sleep(5 * time.Second)
+		}
+	}
+}
+
+// randomFault returns an outage, a broken node, bad keys, slow keys, or no fault.
+func randomFault(r *rand.Rand) (name string, _ fault) {
+	suffix := fmt.Sprint(r.IntN(10))
+	first := customer(r.IntN(400))
+	last := customer(r.IntN(400))
+	broken := r.IntN(3)
+	selectors := []selector{
+		everything, allWork,
+		func(_ int, key string) bool { return key == "" },
+		func(i int, _ string) bool { return i == broken },
+		func(_ int, key string) bool { return strings.HasSuffix(key, suffix) },
+		func(_ int, key string) bool { return key >= min(first, last) && key <= max(first, last) },
+		func(int, string) bool { return rand.N(4) == 0 },
+		func(int, string) bool { return false },
+	}
+	slow := func(selected selector) fault {
+		return func(ctx context.Context, i int, key string) error {
+			if selected(i, key) {
+				syncx.Sleep(ctx, rand.N(3*time.Second))
+			}
+			return nil
+		}
+	}
+	kinds := []func(selector) fault{failing, hanging, panicking, slow}
+	kind, selected := r.IntN(len(kinds)), r.IntN(len(selectors))
+	return fmt.Sprintf("kind %d for selector %d", kind, selected), kinds[kind](selectors[selected])
+}
+
+// partialOutage fails thousands of keys of each shard in a daily round, and perhaps moves them meanwhile.
+func partialOutage(s *setting, r *rand.Rand) func(*auditor) {
+	s.Every = day
+	s.Concurrency = 16
+	s.customers = 12_000
+	s.partitions = 0
+	s.work = 20 * time.Millisecond
+	down := failing(workFor(func(key string) bool { return key[5]%3 == 0 }))
+	if s.guard { // A provider is down, and only the repeated keys succeed.
+		down = failing(workFor(func(key string) bool { return key > customer(500) && key < customer(11_500) }))
+	}
+	s.fault = down
+	return func(a *auditor) {
+		time.Sleep(seconds(r, 20, 40))
+		if r.IntN(2) == 0 {
+			a.replace(1, down, 0)
+		} else {
+			a.crash(1, seconds(r, 0, 10))
+		}
+		time.Sleep(seconds(r, 10, 30))
+	}
+}
+
+// brokenRelease starts a process that fails for each key that needs work, and that must not get ready.
+func brokenRelease(s *setting, r *rand.Rand) func(*auditor) {
+	s.Every = pick(r, 40*time.Second, time.Minute)
+	s.guard = true
+	s.work = 10 * time.Millisecond
+	return func(a *auditor) {
+		sleepUntil(a.Every + seconds(r, 3, 15))
+		if took := a.replace(2, pick(r, failing, hanging, panicking)(workOn2), 90*time.Second); took < 90*time.Second {
+			a.t.Errorf("a broken process was ready after %v", took)
+		}
+		a.replace(2, nil, 0)
+	}
+}
+
+// loneBadKey rolls out a good release, while half of the parts have only one key, which is bad.
+func loneBadKey(s *setting, r *rand.Rand) func(*auditor) {
+	s.Every = pick(r, time.Hour, day)
+	s.shards = 6
+	s.partitions = 0
+	s.customers = 60
+	s.manual = true
+	return func(a *auditor) {
+		lone := map[int]string{} // by shard
+		mixed := map[int]int{}   // by node
+		a.keepKeys(func(shard, owner int, key string) bool {
+			if mixed[owner] == 0 {
+				mixed[owner] = shard
+			}
+			if mixed[owner] != shard && lone[shard] == "" {
+				lone[shard] = key
+			}
+			return mixed[owner] == shard || lone[shard] == key
+		})
+		bad := pick(r, failing, hanging)(workFor(func(key string) bool { return lone[node.ShardOf(key, a.shards)] == key }))
+		a.setFault(bad)
+		a.startAll()
+		time.Sleep(seconds(r, 50, 70))
+		for _, i := range []int{1, 2} {
+			if took := a.replace(i, bad, time.Minute); took > 30*time.Second {
+				a.t.Errorf("the good process %d was ready after %v", i, took)
+			}
+		}
+	}
+}
+
+// changedListing rolls out a change between Keys and Page in the middle of a daily round.
+func changedListing(s *setting, r *rand.Rand) func(*auditor) {
+	s.Every = day
+	s.Concurrency = 2
+	s.work = 500 * time.Millisecond
+	s.paged = s.guard // The first two seeds go in both directions.
+	return func(a *auditor) {
+		time.Sleep(seconds(r, 5, 15))
+		a.paged = !a.paged
+		a.replace(1, nil, 0)
+		a.replace(2, nil, 0)
+	}
+}
+
+// missingWorker leaves the loop out on a node that runs another loop. The loop is late until that node runs it.
+func missingWorker(s *setting, r *rand.Rand) func(*auditor) {
+	s.partitions = 0
+	s.work = 10 * time.Millisecond
+	s.manual = true
+	return func(a *auditor) {
+		a.runOtherLoop()
+		a.start(0)
+		a.start(1)
+		time.Sleep(seconds(r, 75, 100))
+		a.wantLate(true, "without one worker")
+		a.start(2)
+		time.Sleep(30 * time.Second)
+		a.wantLate(false, "with all workers")
+	}
+}
+
+// listedOnce has other keys in each round, and an outage that is too short for a report. Each key is served.
+func listedOnce(s *setting, r *rand.Rand) func(*auditor) {
+	list := &reminders{perRound: 2 + r.IntN(10), listed: map[string]bool{}}
+	s.Every = 5 * time.Second
+	s.customers = 0
+	s.work = 10 * time.Millisecond
+	s.declare = list.declare
+	return func(a *auditor) {
+		time.Sleep(seconds(r, 10, 20))
+		a.setFault(failing(allWork))
+		time.Sleep(seconds(r, 11, 15))
+		a.setFault(nil)
+		time.Sleep(20 * time.Second)
+		a.Await("all listed keys to be served", func() bool { return len(list.unserved(a.fleet)) == 0 })
+	}
+}

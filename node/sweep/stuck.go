@@ -1,0 +1,67 @@
+package sweep
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+)
+
+// minStuckLimit lets the other keys go on beside a fair number of keys whose calls never return.
+const minStuckLimit = 100
+
+var (
+	errStuck        = errors.New("a call has ignored the end of its context, and is still running")
+	errTooManyStuck = errors.New("too many calls have ignored the end of their contexts, and are still running")
+)
+
+// stuckCalls are the calls that were left behind. Each of them may hold memory and a connection, so no call begins
+// while there are too many. The type is safe for concurrent use.
+type stuckCalls struct {
+	failures *base.Failures
+	loop     string
+	limit    int
+
+	mu    sync.Mutex // guards the fields below
+	byID  map[callID]int
+	count int
+}
+
+func (s *stuckCalls) init(rt *base.Runtime, l Loop) {
+	s.failures = &rt.Failures
+	s.loop = l.Name
+	s.limit = max(minStuckLimit, l.Concurrency)
+	s.byID = map[callID]int{}
+}
+
+// admit returns why a call must not begin, or nil.
+func (s *stuckCalls) admit(id callID) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.byID[id] > 0:
+		return errStuck
+	case s.count >= s.limit:
+		return errTooManyStuck
+	default:
+		return nil
+	}
+}
+
+// change adds 1 for a call that is left behind, and -1 when that call returns.
+func (s *stuckCalls) change(id callID, by int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.count += by
+	s.byID[id] += by
+	if s.byID[id] == 0 {
+		delete(s.byID, id)
+	}
+	text := ""
+	if s.count >= s.limit {
+		text = fmt.Sprintf("loop %q starts no calls, because at least %d calls ignore the end of their contexts and are still running: "+
+			"pass the context to whatever they wait for", s.loop, s.limit)
+	}
+	s.failures.SetWarning(base.Work{Kind: base.WorkLoop, Name: "stuck", Key: s.loop}, text)
+}
