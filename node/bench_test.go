@@ -103,6 +103,24 @@ func BenchmarkShard_Put(b *testing.B) {
 	}
 }
 
+// A write through a hold's Shard against the same write through Guarded.
+func BenchmarkOwnership_Shard_Put(b *testing.B) {
+	s, o := ownedShard(b, harness.OpenCluster(b, 1)[0])
+	ctx, value := o.Context(b.Context()), make([]byte, 64)
+	run := func(name string, view func() *node.Shard) {
+		b.Run(name, func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				if _, err := view().Put(ctx, "k", value, nil); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+	run("Guarded", func() *node.Shard { return s.Guarded(o) })
+	run("Shard", o.Shard)
+}
+
 // aroundOwner returns one shard as its owner and then as the other nodes see it.
 func aroundOwner(tb testing.TB, nodes []*node.Node) []*node.Shard {
 	tb.Helper()

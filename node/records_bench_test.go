@@ -4,6 +4,7 @@ package node_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"sync"
@@ -173,4 +174,35 @@ func BenchmarkShard_WatchCatchUp(b *testing.B) {
 		}
 	}
 	b.ReportMetric(float64(b.N*events)/b.Elapsed().Seconds(), "events/s")
+}
+
+// The cost of looking for unknown fields in a value that has none. With Encode set, a change does not look.
+func BenchmarkTyped_Change(b *testing.B) {
+	type order struct{ Lines []limits }
+	type typed = node.Typed[order]
+	s, _ := ownedShard(b, harness.OpenCluster(b, 1)[0])
+	ctx, value := b.Context(), order{make([]limits, 100)}
+	run := func(name string, t typed, change func(typed, node.Revision) (node.Revision, error)) {
+		b.Run(name, func(b *testing.B) {
+			b.ReportAllocs()
+			revision, err := t.Put(ctx, "k", value, nil)
+			for err == nil && b.Loop() {
+				revision, err = change(t, revision)
+			}
+			if err != nil {
+				b.Fatal(err)
+			}
+		})
+	}
+	update := func(t typed, _ node.Revision) (node.Revision, error) {
+		return t.Update(ctx, "k", func(old order, _ bool) (order, error) { return old, nil })
+	}
+	swap := func(t typed, old node.Revision) (node.Revision, error) {
+		return t.CompareAndSwap(ctx, "k", old, value, nil)
+	}
+	dropping := typed{Shard: s, Encode: func(v order) ([]byte, error) { return json.Marshal(v) }}
+	run("Update/Drop", dropping, update)
+	run("Update/Keep", typed{Shard: s}, update)
+	run("CompareAndSwap/Drop", dropping, swap)
+	run("CompareAndSwap/Keep", typed{Shard: s}, swap)
 }
