@@ -73,8 +73,8 @@ spec:
             # As variables, the next two also apply to "kubectl exec POD -- /app oarlock status".
             - {name: OARLOCK_LISTEN, value: ":8400"}
             - {name: OARLOCK_TOKEN_FILE, value: /etc/oarlock/admin-token}
-            # After the loss of all pods, the tokens of the next cluster must still rise. An older image
-            # ignores this variable, but would refuse the flag --tokens-from-clock.
+            # Tokens have 19 digits with this variable, and after a restore or a recovery. After the loss
+            # of all pods, the next cluster needs the variable to exceed such tokens.
             - {name: OARLOCK_TOKENS_FROM_CLOCK, value: "true"}
           ports:
             - {name: peers-tcp, containerPort: 7400, protocol: TCP}

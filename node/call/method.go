@@ -47,10 +47,10 @@ type Method[Req, Resp any] struct {
 // makes this node a worker. Handle the same methods on all such nodes.
 //
 // Calls run concurrently, even for the same key. Each begins under a valid hold, which
-// node.OwnershipOf or pool.FromContext returns. Writes in fn are not fenced automatically: write
-// through a view that the hold guards. The context ends at the caller's deadline, when the caller
-// cancels, when the hold is lost and when fn returns. It does not end when a handover begins. The
-// handover waits for fn, for up to Config.DrainTimeout. A panic in fn is logged and fails the call.
+// node.OwnershipOf or pool.FromContext returns. Write through that hold's Shard, which is fenced.
+// The context ends at the caller's deadline, when the caller cancels, when the hold is lost and when
+// fn returns. It does not end when a handover begins. The handover waits for fn, for up to
+// Config.DrainTimeout. A panic in fn is logged and fails the call.
 //
 // Handle returns node.ErrConflict if this node already handles the method for the target, and
 // node.ErrInvalid, node.ErrTooLarge or node.ErrClosed.
