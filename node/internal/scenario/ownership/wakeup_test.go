@@ -19,6 +19,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 	"github.com/oarlock/oarlock/node/pool"
+	"github.com/oarlock/oarlock/node/sweep"
 	"github.com/oarlock/oarlock/node/task"
 )
 
@@ -63,6 +64,13 @@ func holdings() map[string]holding {
 				}
 				return nil
 			})
+		},
+		"Loop": func(ctx context.Context, n *node.Node, work func(context.Context)) error {
+			return sweep.Loop{
+				Name: "loop", Every: time.Second,
+				Keys: func(context.Context) ([]string, error) { return []string{"acme"}, nil },
+				Do:   func(ctx context.Context, _ sweep.Part, _ string) error { work(ctx); return nil },
+			}.Run(ctx, n)
 		},
 		"Call": func(ctx context.Context, n *node.Node, work func(context.Context)) error {
 			method := call.Method[int, int]{Name: "visit"}
