@@ -25,7 +25,7 @@ func TestWallClock_IsUsedOnlyForDates(t *testing.T) {
 	want := []string{
 		"node eventOf", "node Complete", "node jobInfo", "node Jobs", "node commit", "node date",
 		"node Backup", "node takeBackup", "node Restoration", "node ResumeJobs", "node report", "fsm Job",
-		"fsm view", "transport dial", "transport verificationDate", "node ConfirmBackup",
+		"fsm view", "transport verificationDate", "node ConfirmBackup",
 		"node intentFor",               // a recovery derives its first token from the date, like a restore
 		"node Clock", "node readClock", // so does a bootstrap
 		"node OnClock", "node addClockBase",
