@@ -53,7 +53,9 @@ func runOldCluster(t *testing.T, test func(*testing.T, *oldCluster)) {
 			Env: func(i int, e *env.Env) {
 				e.Raft = c
 				c.listen = e.Listen
-				must(t, extract(c.archive, fmt.Sprint("node-", i), e, dir))
+				if i < goldenNodes-1 { // Later nodes are new.
+					must(t, extract(c.archive, fmt.Sprint("node-", i), e, dir))
+				}
 			},
 		})
 		test(t, c)
@@ -153,6 +155,39 @@ func TestMigration_AwaitsGossip(t *testing.T) {
 			if err := n.Err(); !errors.Is(err, node.ErrInvalid) || !strings.Contains(err.Error(), "to release 0.10.0 first") {
 				t.Errorf("%s: got %v, want ErrInvalid that names the way to upgrade", n.Name(), err)
 			}
+		}
+	})
+}
+
+// addClient adds a node without replicas. Its directory never learns of a migration.
+func (c *oldCluster) addClient() int {
+	return c.Add(func(config *node.Config) { config.NoReplicas = true })
+}
+
+// An old voter that returns after the migration does not stop the nodes without replicas.
+func TestMigration_ClientOutlastsOldVoter(t *testing.T) {
+	runOldCluster(t, func(t *testing.T, c *oldCluster) {
+		client := c.Node(c.addClient())
+		c.AwaitReady()
+		defer c.gossipAsOldVoter(t)()
+		time.Sleep(10 * time.Second)
+		must(t, client.Err())
+		checkRecords(t, client, c.acked)
+	})
+}
+
+// A node without replicas stops once only an old release is left to serve it.
+func TestMigration_ClientStopsBesideOldCluster(t *testing.T) {
+	runOldCluster(t, func(t *testing.T, c *oldCluster) {
+		client := c.Node(c.addClient())
+		for i := range c.Len() {
+			c.MayFail(i)
+		}
+		time.Sleep(4 * time.Second)
+		defer c.gossipAsOldVoter(t)()
+		time.Sleep(30 * time.Second)
+		if err := client.Err(); !errors.Is(err, node.ErrInvalid) || !strings.Contains(err.Error(), "to release 0.10.0 first") {
+			t.Errorf("got %v, want ErrInvalid that names the way to upgrade", err)
 		}
 	})
 }
