@@ -37,7 +37,7 @@ func (l lab) baseline(ctx context.Context, mutants []mutant) (err error) {
 			continue
 		}
 		for _, seed := range l.seeds {
-			if output, ok := runSeed(ctx, l.binaries[m.testPkg], mutant{run: m.run, testPkg: m.testPkg}, seed); !ok {
+			if output, ok := l.runSeed(ctx, l.binaries[m.testPkg], mutant{run: m.run, testPkg: m.testPkg}, seed); !ok {
 				return fmt.Errorf("run %s does not pass on the unbroken tree with seed %d:\n%s", m.run, seed, output)
 			}
 		}
@@ -57,7 +57,7 @@ func (l lab) try(ctx context.Context, m mutant) (violations []string, err error)
 	}
 	err = errors.New("every seed passed")
 	for _, seed := range l.seeds {
-		output, passed := runSeed(ctx, binary, m, seed)
+		output, passed := l.runSeed(ctx, binary, m, seed)
 		if text, found := m.violation(output); found {
 			violations = append(violations, text)
 		} else if !passed {
@@ -80,9 +80,12 @@ func (l lab) build(ctx context.Context, m mutant, files sources) (string, error)
 	if err := writeOverlay(overlay, files); err != nil {
 		return "", err
 	}
-	_, err = goCommand(ctx, l.root, "test", "-c", "-tags=integration", "-vet=off", "-ldflags=-w", "-overlay", overlay, "-o", binary, "./"+cmp.Or(m.testPkg, "bench/chaos"))
+	_, err = goCommand(ctx, l.root, "test", "-c", "-tags=integration", "-vet=off", "-ldflags=-w", "-overlay", overlay, "-o", binary, l.testDir(m))
 	return binary, err
 }
+
+// testDir returns the directory of the tests that expose a mutant.
+func (l lab) testDir(m mutant) string { return filepath.Join(l.root, cmp.Or(m.testPkg, "bench/chaos")) }
 
 // writeOverlay writes a file for go build -overlay, and the sources beside it.
 func writeOverlay(path string, files sources) error {
@@ -98,12 +101,13 @@ func writeOverlay(path string, files sources) error {
 }
 
 // runSeed runs one seed in its own process, so that a panic hides no other seed's result.
-func runSeed(ctx context.Context, binary string, m mutant, seed int) (output string, passed bool) {
+func (l lab) runSeed(ctx context.Context, binary string, m mutant, seed int) (output string, passed bool) {
 	pattern, success := "^TestAimed$/^"+m.run+"$", "--- PASS: TestAimed/"+m.run+"/"
 	if m.testPkg != "" {
 		pattern, success = "^"+m.run+"$", "--- PASS: "+m.run+" "
 	}
 	cmd := exec.CommandContext(ctx, binary, "-test.v", "-test.timeout=2m", "-test.run="+pattern)
+	cmd.Dir = l.testDir(m) // Tests open their testdata by relative paths.
 	cmd.Env = append(os.Environ(), fmt.Sprint("OARLOCK_SEEDS=", seed), switchVariable+"="+m.name)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
