@@ -139,7 +139,7 @@ func (q *inquiry) readTask(key string) error {
 	}
 	q.note("the task's shard did not answer", err)
 	q.State = cmp.Or(task.State, taskUnknown)
-	if e := task.LastError; e != nil { // A holder of an earlier release reports its errors only in this way.
+	if e := task.LastError; e != nil {
 		q.LastError = &TaskRestart{Time: e.Time, Node: task.Holder, Cause: string(moves.Failed), Error: e.Text}
 	}
 	if !set.OnDemand {

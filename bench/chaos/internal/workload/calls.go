@@ -41,8 +41,7 @@ func Calls(c *Client) {
 		}
 	})
 	c.Loop("call a shard", 500*time.Millisecond, func(ctx context.Context) bool {
-		err := c.Call(ctx, c.N, rand.IntN(CallKeys))
-		return err == nil || errors.Is(err, errors.ErrUnsupported) // A release may own every shard.
+		return c.Call(ctx, c.N, rand.IntN(CallKeys)) == nil
 	})
 	c.Loop("call a partition", 500*time.Millisecond, func(ctx context.Context) bool {
 		p := opened.Load()
