@@ -80,8 +80,8 @@ func TestInput_Flags(t *testing.T) {
 		"put k v --shard 010 --if-revision 09":     "if_revision=9&key=k&shard=10",
 		"put k -1.5":                               "put -- before it",
 		"put k -----BEGIN":                         "put -- before it",
-		"version":                                  "Cluster formats:  1 to ",
-		"--version":                                "Cluster formats:  1 to ",
+		"version":                                  "Cluster formats:  6 to ",
+		"--version":                                "Cluster formats:  6 to ",
 	} {
 		if out, _ := execute(t, s.URL, strings.Fields(line)...); !strings.Contains(out, want) {
 			t.Errorf("%s: got %.100q, want %q", line, out, want)
