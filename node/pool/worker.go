@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -164,7 +165,22 @@ func (w *worker) handOver(ctx context.Context) error {
 	if !roster.AnyStays(ctx, w.n, w.view.Load().workers, registration.active) {
 		return nil
 	}
+	if !w.othersHaveRoom() { // The last requests need the partitions that would not run.
+		bridge.Of(w.n).Runtime.StopDelay.Wait(ctx)
+	}
 	return w.shutdown(ctx)
+}
+
+// othersHaveRoom reports whether the limits of the other active workers allow them to run all partitions.
+func (w *worker) othersHaveRoom() bool {
+	v := w.view.Load()
+	room := 0
+	for id, r := range v.workers {
+		if id != w.n.ID() && r.active() {
+			room += cmp.Or(r.Max, v.Partitions)
+		}
+	}
+	return room >= v.Partitions
 }
 
 // shutdown hands all partitions over, and leaves the pool.

@@ -43,6 +43,8 @@ type Runtime struct {
 	Calls *syncx.Gate
 	// Watchers paces the watches of crowded prefixes, in all shards.
 	Watchers syncx.RateGate
+	// StopDelay is the shutdown delay of the service that runs the node, if any.
+	StopDelay StopDelay
 	// Retired is set once a graceful shutdown has begun to end the node's sessions.
 	Retired atomic.Bool
 	// Fail stops the node because it cannot continue. It does not block.

@@ -55,8 +55,9 @@ func (o *Ownership) offer(ctx context.Context, successor SuccessorFunc) error {
 	if o.local.hasSuccessor() {
 		to, idle = o.chooseHandoverTarget(ctx, successor(o.local))
 	}
-	o.replica.lastResort.Store(!idle)
-	if !idle {
+	stays := !idle || o.KeepsWorkFrom(to)
+	o.replica.lastResort.Store(stays)
+	if stays {
 		return nil
 	}
 	if err := o.HandOver(ctx, to); err != nil {
@@ -64,6 +65,16 @@ func (o *Ownership) offer(ctx context.Context, successor SuccessorFunc) error {
 	}
 	o.awaitNextClaim(ctx)
 	return nil
+}
+
+// KeepsWorkFrom reports whether the shard must stay here for now, because requests still arrive during the
+// shutdown delay and the replica's node could not work on them.
+func (o *Ownership) KeepsWorkFrom(replica uint64) bool {
+	if o.local.ID == 0 || !o.rt.StopDelay.Running() || !o.peers.Gossip.Self().Runs {
+		return false
+	}
+	target, _ := o.peers.Gossip.Member(o.nodeOf(replica))
+	return !target.Runs || target.Room == 0
 }
 
 // awaitNextClaim waits briefly for the successor's claim. The next steps of a shutdown send requests

@@ -145,7 +145,7 @@ func (b *Balancer) handOver(ctx context.Context, local *shard.Local, to uint64) 
 // startHandover is like handOver, but does not wait for the result.
 func (b *Balancer) startHandover(ctx context.Context, local *shard.Local, to uint64) {
 	o := local.Owned()
-	if o == nil {
+	if o == nil || o.KeepsWorkFrom(to) {
 		return
 	}
 	// A slow node would fail the usual check of a healthy target, and would take long over each shard.

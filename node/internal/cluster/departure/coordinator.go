@@ -44,6 +44,8 @@ type report struct {
 	Ticket uint64 `json:"ticket,omitempty"`
 	// EarlyFailure is peer.Client.SawEarlyFailure. Gossip does not show a new node what failed before.
 	EarlyFailure bool `json:"early_failure,omitempty"`
+	// Volunteers says that the node can take over the work that the question names.
+	Volunteers bool `json:"volunteers,omitempty"`
 }
 
 // AskFunc is Node.Ask.
@@ -54,6 +56,8 @@ type Coordinator struct {
 	rt    *base.Runtime
 	peers *peer.Client
 	ask   AskFunc
+
+	volunteered sync.Map // has a *func() string as each key; see Volunteer
 
 	mu     sync.Mutex // guards the fields below
 	phase  Phase
@@ -81,9 +85,9 @@ func (c *Coordinator) Advance(to Phase) (from Phase) {
 	return from
 }
 
-// Answer returns this node's report.
-func (c *Coordinator) Answer(context.Context, string, []byte) ([]byte, error) {
-	r := report{EarlyFailure: c.peers.SawEarlyFailure()}
+// Answer returns this node's report. The question is empty, or names some work.
+func (c *Coordinator) Answer(_ context.Context, _ string, work []byte) ([]byte, error) {
+	r := report{EarlyFailure: c.peers.SawEarlyFailure(), Volunteers: len(work) > 0 && c.volunteersFor(string(work))}
 	c.mu.Lock()
 	r.Phase, r.Ticket = c.phase, c.ticket
 	c.mu.Unlock()
@@ -92,10 +96,16 @@ func (c *Coordinator) Answer(context.Context, string, []byte) ([]byte, error) {
 
 // AnyStays reports whether one of the nodes confirms that it is not stopping.
 func (c *Coordinator) AnyStays(ctx context.Context, nodes []string) bool {
+	return c.anyStays(ctx, nodes, "")
+}
+
+// anyStays is AnyStays for the nodes that volunteer for the work, unless work is empty.
+func (c *Coordinator) anyStays(ctx context.Context, nodes []string, work string) bool {
 	const batch = 8 // A pool may have hundreds of workers, and the first answer usually decides.
 	for ids := range slices.Chunk(nodes, batch) {
-		for _, p := range c.askMembers(ctx, func(m membership.Member) bool { return !m.Leaves && slices.Contains(ids, m.ID) }) {
-			if p.answered && p.Phase == Staying {
+		for _, p := range c.askMembers(ctx, work, func(m membership.Member) bool { return !m.Leaves && slices.Contains(ids, m.ID) }) {
+			fits := work == "" || p.Volunteers
+			if p.answered && p.Phase == Staying && fits {
 				return true
 			}
 		}
@@ -143,18 +153,18 @@ func (c *Coordinator) AwaitLastWrites(ctx context.Context) {
 
 // survey asks the running nodes that can have replicas, and the clients that are stopping.
 func (c *Coordinator) survey(ctx context.Context, alsoAsk ...string) survey {
-	return c.askMembers(ctx, func(m membership.Member) bool { return !m.NoReplicas || m.Leaves || slices.Contains(alsoAsk, m.ID) })
+	return c.askMembers(ctx, "", func(m membership.Member) bool { return !m.NoReplicas || m.Leaves || slices.Contains(alsoAsk, m.ID) })
 }
 
-// askMembers concurrently asks those other running members of the cluster that match.
-func (c *Coordinator) askMembers(ctx context.Context, match func(membership.Member) bool) survey {
+// askMembers concurrently asks those other running members of the cluster that match. work may be empty.
+func (c *Coordinator) askMembers(ctx context.Context, work string, match func(membership.Member) bool) survey {
 	ctx, cancel := base.WithStepTimeout(ctx, c.askTimeout())
 	defer cancel()
 	cluster := c.peers.Cluster()
 	members := c.peers.Gossip.Select(func(m membership.Member) bool {
 		return cluster != "" && m.Cluster == cluster && m.ID != c.rt.ID.Node && peer.Up(m) && match(m)
 	})
-	states := syncx.Map(members, func(m membership.Member) peerState { return c.askMember(ctx, m) })
+	states := syncx.Map(members, func(m membership.Member) peerState { return c.askMember(ctx, m, work) })
 	all := survey{}
 	for i, m := range members {
 		all[m.ID] = states[i]
@@ -166,9 +176,9 @@ func (c *Coordinator) askTimeout() time.Duration { return c.rt.Allow(c.rt.Timing
 
 // askMember returns a member's report. Gossip stands in for a member that is silent, or that runs a
 // release without reports.
-func (c *Coordinator) askMember(ctx context.Context, m membership.Member) peerState {
+func (c *Coordinator) askMember(ctx context.Context, m membership.Member, work string) peerState {
 	p := peerState{client: m.NoReplicas, stalled: m.Stalled}
-	b, err := c.ask(ctx, m.ID, Topic, nil)
+	b, err := c.ask(ctx, m.ID, Topic, []byte(work))
 	p.answered = err == nil || errors.Is(err, base.ErrNotFound) || errors.Is(err, errors.ErrUnsupported)
 	if json.Unmarshal(b, &p.report) != nil && m.Leaves {
 		p.Phase = Done

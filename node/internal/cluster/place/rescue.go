@@ -12,7 +12,10 @@ type Presence struct {
 	New       bool // sets Node.New if the node still counts as Away
 	Stopping  bool // the process is running, and waits until its shards can do without it
 	Ephemeral bool // the node's replicas end with its process
-	Reserve   bool // the node is Leaving only because of a drain, and takes replicas as a last resort
+	// Lingers says that an ephemeral node is stopping, but is still in its shutdown delay. Its replicas are
+	// replaced, but are not given up, because a replacement may be about to start.
+	Lingers bool
+	Reserve bool // the node is Leaving only because of a drain, and takes replicas as a last resort
 }
 
 // Stops is what Rescue needs beside an Input.
@@ -85,7 +88,7 @@ func (r rescue) lossOf(s, n int) loss {
 	switch {
 	case x.State == Gone, !now.Running && !votes:
 		return lostForGood
-	case now.Stopping && x.State == Leaving:
+	case now.Stopping && x.State == Leaving, now.Lingers:
 		return stopsForGood
 	case !now.Running, votes && r.stops.Lags(s, x.ID):
 		return absent
@@ -126,17 +129,28 @@ func (r rescue) rescueShard(s int) {
 		least = stopsForNow
 	}
 	nodes := r.replaceWhile(s, old, r.pick, func(nodes []int) bool { return r.suffering(s, nodes, least) > 0 })
+	mayShrink := !slices.ContainsFunc(nodes, func(n int) bool { return r.presence(n).Lingers })
+	if mayShrink {
+		nodes = r.shrink(s, nodes, least)
+	}
+	nodes = r.replaceWhile(s, nodes, r.pickReserve, func(nodes []int) bool { return r.inNeed(s, nodes) })
+	if mayShrink {
+		nodes = r.survivorOf(s, nodes)
+	}
+	if !slices.Equal(nodes, old) {
+		r.move(s, r.lead(s, nodes), "nodes with its replicas are stopping")
+	}
+}
+
+// shrink drops the worst replicas of a large layout that cannot be replaced.
+func (r rescue) shrink(s int, nodes []int, least loss) []int {
 	for len(nodes) > minRescued && (r.inNeed(s, nodes) || r.suffering(s, nodes, least) > 1) {
 		nodes = r.withoutWorst(s, nodes)
 		if len(nodes)%2 == 0 {
 			nodes = r.withoutWorst(s, nodes)
 		}
 	}
-	nodes = r.replaceWhile(s, nodes, r.pickReserve, func(nodes []int) bool { return r.inNeed(s, nodes) })
-	nodes = r.survivorOf(s, nodes)
-	if !slices.Equal(nodes, old) {
-		r.move(s, r.lead(s, nodes), "nodes with its replicas are stopping")
-	}
+	return nodes
 }
 
 // rebuild replaces a replica that is gone if only a drained node can take it, or a rollout is failing.

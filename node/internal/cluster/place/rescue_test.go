@@ -12,7 +12,7 @@ func TestRescue(t *testing.T) {
 		layout, spare, voters                         string
 		stopping, down, gone, lagging, drained, young string
 		started                                       string // seconds ago; all nodes are then New
-		ephemeral                                     bool
+		ephemeral, lingers                            bool
 		want                                          string // sorted; empty for no move
 	}{
 		"Restart":              {layout: "abc", spare: "de", stopping: "a"},
@@ -27,6 +27,9 @@ func TestRescue(t *testing.T) {
 		"Ephemeral":            {layout: "abc", spare: "de", stopping: "a", drained: "d", ephemeral: true, want: "bce"},
 		"EphemeralToDrained":   {layout: "abc", spare: "def", stopping: "abc", drained: "def", ephemeral: true, want: "def"},
 		"EphemeralSurvivor":    {layout: "abc", stopping: "a", down: "b", ephemeral: true, want: "c"},
+		"DelayKeepsThree":      {layout: "abc", stopping: "ab", ephemeral: true, lingers: true},
+		"DelayKeepsFive":       {layout: "abcde", stopping: "a", ephemeral: true, lingers: true},
+		"DelayReplaces":        {layout: "abc", spare: "d", stopping: "a", ephemeral: true, lingers: true, want: "bcd"},
 		"NewReplicaDied":       {layout: "bcd", voters: "abc", spare: "ae", stopping: "a", down: "d", ephemeral: true, want: "bce"},
 		"LostToDrained":        {layout: "abc", spare: "d", gone: "a", drained: "d", want: "bcd"},
 		"LostIsLeftToNext":     {layout: "abc", spare: "de", gone: "a", drained: "d"},
@@ -48,11 +51,14 @@ func TestRescue(t *testing.T) {
 				switch {
 				case among(tt.gone):
 					n.State = Gone
-				case among(tt.drained), tt.ephemeral && among(tt.stopping):
+				case among(tt.drained), tt.ephemeral && among(tt.stopping) && !tt.lingers:
 					n.State = Leaving
 				}
 				in.Nodes = append(in.Nodes, n)
-				stops.Nodes[id] = Presence{Running: !among(tt.down + tt.gone), Stopping: among(tt.stopping), Ephemeral: tt.ephemeral, Reserve: n.State == Leaving}
+				stops.Nodes[id] = Presence{
+					Running: !among(tt.down + tt.gone), Stopping: among(tt.stopping), Ephemeral: tt.ephemeral,
+					Lingers: tt.lingers && among(tt.stopping), Reserve: n.State == Leaving,
+				}
 			}
 			got := ""
 			for _, m := range Rescue(in, stops) {

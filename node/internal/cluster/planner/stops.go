@@ -56,8 +56,10 @@ func (p *Planner) presences(nodes []place.Node, m *topology.Map) map[string]plac
 	for _, n := range nodes {
 		x, known := p.peers.Gossip.Member(n.ID)
 		running := known && peer.Up(x) && !x.Stalled
+		stopping := running && x.Leaves
 		all[n.ID] = place.Presence{
-			Running: running, Stopping: running && x.Leaves, Ephemeral: x.Ephemeral,
+			Running: running, Stopping: stopping, Ephemeral: x.Ephemeral,
+			Lingers: stopping && x.Ephemeral && !x.Drains,
 			New:     p.age(n.ID) < peer.Probation || !peer.Healthy(x),
 			Reserve: x.Drains && !x.NoReplicas && !m.Removed[n.ID],
 		}
