@@ -109,6 +109,9 @@ type badSchedule struct{ err error }
 
 func (badSchedule) Next(time.Time) time.Time { return time.Time{} }
 
+// InvalidSchedule lets package sweep refuse the schedule before it starts any work.
+func (s badSchedule) InvalidSchedule() error { return s.err }
+
 type interval time.Duration
 
 func (i interval) Next(after time.Time) time.Time {
