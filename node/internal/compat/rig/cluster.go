@@ -99,6 +99,14 @@ func (c *Cluster) Kill(i int) {
 	}
 }
 
+// Signal sends a signal to the process of node i, which must be running.
+func (c *Cluster) Signal(i int, signal os.Signal) {
+	c.t.Helper()
+	if err := c.procs[i].Load().child.Signal(signal); err != nil {
+		c.t.Fatalf("signal node %d: %v", i, err)
+	}
+}
+
 // Do sends a request to node i and returns the reply.
 func (c *Cluster) Do(i int, q protocol.Request) protocol.Reply {
 	p := c.procs[i].Load()

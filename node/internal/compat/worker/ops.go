@@ -17,9 +17,10 @@ import (
 
 type worker struct {
 	node  atomic.Pointer[node.Node]
-	http  atomic.Value // the address of the HTTP listener, a string
-	locks sync.Map     // *node.Lock by lockID
+	locks sync.Map // *node.Lock by lockID
 
+	web      web
+	owner    owner
 	features features
 	soak     soak
 	database database
@@ -42,11 +43,10 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 	switch q.Op {
 	case "ready":
 		return r, n.Ready(ctx)
-	case "http":
-		addr, _ := w.http.Load().(string)
-		return protocol.Reply{Value: addr}, nil
+	case "serve-http":
+		return w.web.serve(n), nil
 	case "shutdown":
-		return r, n.Shutdown(ctx)
+		return r, w.web.shutdown(ctx, n)
 	case "status":
 		b, err := json.Marshal(n.Status())
 		return protocol.Reply{Value: string(b)}, err
@@ -57,7 +57,9 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 		}
 		_, token, err := n.Owner(ctx, shard)
 		return protocol.Reply{Number: uint64(token)}, err
-	case "lock", "unlock", "check":
+	case "own", "owned", "put-as-owner":
+		return w.owner.do(ctx, n, q)
+	case "lock", "unlock", "check", "await-done":
 		return w.lock(ctx, n.Shard(q.Key), q)
 	case "job", "begin-job":
 		return job(ctx, n.Shard(q.Key), q)
@@ -93,23 +95,26 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 
 // open opens the node and returns its address.
 func (w *worker) open(ctx context.Context, config []byte) (r protocol.Reply, err error) {
-	var c node.Config
+	var c struct {
+		node.Config
+		SecretFile string
+	}
 	d := json.NewDecoder(bytes.NewReader(config))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&c); err != nil {
 		return r, fmt.Errorf("decode node.Config: %w", err)
 	}
-	l, err := listenHTTP(c)
-	if err != nil {
+	if c.SecretFile != "" {
+		if c.Secret, err = node.ReadSecret(c.SecretFile); err != nil {
+			return r, err
+		}
+	}
+	if err := w.web.listen(c.Config); err != nil {
 		return r, err
 	}
-	n, err := openNode(ctx, c)
+	n, err := openNode(ctx, c.Config)
 	if err != nil {
 		return r, err
-	}
-	if l != nil {
-		w.http.Store(l.Addr().String())
-		go serveHTTP(l, n, c.Name) // stops with the process
 	}
 	w.node.Store(n)
 	return protocol.Reply{Value: n.Addr()}, nil
@@ -133,7 +138,7 @@ func record(ctx context.Context, s *node.Shard, q protocol.Request) (protocol.Re
 	return protocol.Reply{}, fmt.Errorf("unknown operation %q", q.Op)
 }
 
-// lock acquires or releases a lock, or checks it with a fenced write.
+// lock acquires or releases a lock, waits for its Done, or checks it with a fenced write.
 func (w *worker) lock(ctx context.Context, s *node.Shard, q protocol.Request) (r protocol.Reply, err error) {
 	if q.Op == "lock" {
 		acquire := s.TryLock
@@ -153,9 +158,16 @@ func (w *worker) lock(ctx context.Context, s *node.Shard, q protocol.Request) (r
 		return r, node.ErrNotHeld
 	}
 	l := held.(*node.Lock)
-	if q.Op == "unlock" {
+	switch q.Op {
+	case "unlock":
 		w.locks.Delete(id)
 		return r, l.Unlock(ctx)
+	case "await-done":
+		select {
+		case <-l.Done():
+		case <-ctx.Done():
+		}
+		return r, ctx.Err()
 	}
 	_, err = s.Guarded(l).Put(ctx, "fenced/"+q.Key, nil, nil)
 	return r, errors.Join(err, l.Check())

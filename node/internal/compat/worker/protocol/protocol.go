@@ -27,7 +27,7 @@ type Request struct {
 	Count int
 	// Start is the start of a schedule. Runs that are due after a nonzero FailAfter fail.
 	Start, FailAfter time.Time
-	// Config is decoded into node.Config by "open". Unknown fields are errors.
+	// Config is decoded into node.Config by "open", which also takes a SecretFile. Unknown fields are errors.
 	Config json.RawMessage `json:",omitempty"`
 }
 
