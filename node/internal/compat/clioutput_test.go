@@ -54,7 +54,8 @@ func TestGolden_CommandOutput(t *testing.T) {
 		s.run(t, "overdue", "entities discard pooled-accounts acme $MESSAGE --yes")
 
 		s.serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
-		s.run(t, "no answer", "status", "get key", "put key value")
+		// Without a shard, put first searches for the key, and would fail before it sends the write.
+		s.run(t, "no answer", "status", "get key", "put key value --shard 1")
 	})
 	s.run(t, "offline", "version", "cron explain @daily", "keygen", "keygen $DIR/secret", "inspect $BACKUP", "inspect $DIR/secret",
 		"salvage $DIR/node-0 $DIR/salvaged", "restore $DIR/new $BACKUP --ignore-clock --yes",
