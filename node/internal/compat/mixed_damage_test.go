@@ -46,9 +46,12 @@ func TestMixed_Damage(t *testing.T) {
 	c.Must(0, protocol.Request{Op: "admin", Key: "POST verify"})
 	await(t, c, 2, "status", "", func(s node.Status) bool { return seenAs(node.UnfitDamage)(s) && !owns(s) })
 	await(t, c, 0, "status", "", seenAs(node.UnfitDamage))
-	if got := c.Must(2, protocol.Request{Op: "readyz"}).Number; got != http.StatusOK {
-		t.Errorf("got %d from /readyz of the damaged node, want 200", got)
-	}
+	// The node has only just restarted, so its probe may fail briefly. The damage stays.
+	c.Await("the damaged node is ready", func() bool {
+		r := c.Must(2, protocol.Request{Op: "readyz"})
+		t.Logf("/readyz: %d %s", r.Number, r.Value)
+		return r.Number == http.StatusOK
+	})
 	file := filepath.Join(t.TempDir(), "backup")
 	c.Must(2, protocol.Request{Op: "backup", Value: file})
 	if b, err := os.ReadFile(file); err != nil || !bytes.Contains(b, []byte("the true value")) {

@@ -76,7 +76,7 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 	case "readyz":
 		answer := httptest.NewRecorder()
 		n.Handler().ServeHTTP(answer, httptest.NewRequestWithContext(ctx, http.MethodGet, "/readyz", nil))
-		return protocol.Reply{Number: uint64(answer.Code)}, nil
+		return protocol.Reply{Number: uint64(answer.Code), Value: answer.Body.String()}, nil
 	case "loop":
 		return r, runLoop(n, q)
 	case "watch", "watched":
