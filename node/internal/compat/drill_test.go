@@ -151,13 +151,18 @@ func (d *drill) resumeJobs(c *rig.Cluster, forgotten ...string) {
 	}
 }
 
-// verify checks the records and the ledger's fence.
-func (d *drill) verify(c *rig.Cluster) {
+// wantRecords reads all acknowledged records through node i.
+func (d *drill) wantRecords(c *rig.Cluster, i int) {
 	for _, key := range d.keys {
-		if got := c.Must(2, protocol.Request{Op: "get", Key: key}).Value; got != key {
+		if got := c.Must(i, protocol.Request{Op: "get", Key: key}).Value; got != key {
 			d.t.Errorf("record %s: got %q", key, got)
 		}
 	}
+}
+
+// verify checks the records and the ledger's fence.
+func (d *drill) verify(c *rig.Cluster) {
+	d.wantRecords(c, 2)
 	must(d.t, d.writeLedger(c.Must(1, protocol.Request{Op: "lock", Key: "ledger"}).Number))
 	d.wantRefused(d.oldToken)
 }
