@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
@@ -45,7 +46,14 @@ func TestLoop_Run_Refusals(t *testing.T) {
 			{"Concurrency", func(l *sweep.Loop) { l.Concurrency = 10_001 }},
 			{"Keys or Page", func(l *sweep.Loop) { l.Keys = nil }},
 			{"Keys or Page", func(l *sweep.Loop) { l.Page = page }},
-			{"Do", func(l *sweep.Loop) { l.Do = nil }},
+			{"Do or DoBatch", func(l *sweep.Loop) { l.Do = nil }},
+			{"Do or DoBatch", func(l *sweep.Loop) { l.DoBatch = func(context.Context, sweep.Part, []string) error { return nil } }},
+			{"needs DoBatch", func(l *sweep.Loop) { l.Batch = 10 }},
+			{"Batch is -1", func(l *sweep.Loop) { l.Batch = -1 }},
+			{"Batch is 10001", func(l *sweep.Loop) { l.Batch = 10_001 }},
+			{"beside Schedule", func(l *sweep.Loop) { l.Schedule = cron.Every(time.Minute) }},
+			{"Schedule is unusable", func(l *sweep.Loop) { l.Schedule = cron.Daily(25, 0, time.UTC) }},
+			{"needs a Schedule", func(l *sweep.Loop) { l.Finished = func(context.Context, sweep.Status) error { return nil } }},
 		} {
 			l := validLoop()
 			test.change(&l)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/internal/upper/loops"
 	"github.com/oarlock/oarlock/node/internal/upper/loops/looppb"
 	"github.com/oarlock/oarlock/node/sweep"
 )
@@ -18,7 +19,7 @@ import (
 // position returns the position of a fleet with one shard.
 func (f *fleet) position() *looppb.Position {
 	f.t.Helper()
-	records := f.records()
+	records := slices.DeleteFunc(f.records(), func(r node.Record) bool { return r.Key == loops.ControlKey(f.Name) })
 	p := &looppb.Position{}
 	if len(records) != 1 || p.UnmarshalVT(records[0].Value) != nil {
 		f.t.Fatalf("got %d records, want one position", len(records))

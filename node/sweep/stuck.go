@@ -3,6 +3,7 @@ package sweep
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -28,6 +29,12 @@ type stuckCalls struct {
 	count int
 }
 
+// A callID identifies the calls that must not overlap.
+type callID struct {
+	key       string
+	isListing bool
+}
+
 func (s *stuckCalls) init(rt *base.Runtime, l Loop) {
 	s.failures = &rt.Failures
 	s.loop = l.Name
@@ -36,11 +43,11 @@ func (s *stuckCalls) init(rt *base.Runtime, l Loop) {
 }
 
 // admit returns why a call must not begin, or nil.
-func (s *stuckCalls) admit(id callID) error {
+func (s *stuckCalls) admit(c call) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.byID[id] > 0:
+	case s.count > 0 && slices.ContainsFunc(c.keys, func(key string) bool { return s.byID[callID{key, c.isListing}] > 0 }):
 		return errStuck
 	case s.count >= s.limit:
 		return errTooManyStuck
@@ -50,13 +57,16 @@ func (s *stuckCalls) admit(id callID) error {
 }
 
 // change adds 1 for a call that is left behind, and -1 when that call returns.
-func (s *stuckCalls) change(id callID, by int) {
+func (s *stuckCalls) change(c call, by int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.count += by
-	s.byID[id] += by
-	if s.byID[id] == 0 {
-		delete(s.byID, id)
+	for _, key := range c.keys {
+		id := callID{key, c.isListing}
+		s.byID[id] += by
+		if s.byID[id] == 0 {
+			delete(s.byID, id)
+		}
 	}
 	text := ""
 	if s.count >= s.limit {
