@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
@@ -203,41 +202,32 @@ func TestLayout_WebAndWorkers(t *testing.T) {
 }
 
 // A web node shares the zone of one of three workers, and keeps that worker from the shards of another. The
-// worker gets half of those shards, but only once no node would move the replicas back.
+// worker gets half of those shards.
 func TestLayout_ThreeWorkersAndWebNode(t *testing.T) {
 	const neighbour, owner, other, web = 0, 1, 2, 3
 	runLayout(t, layout{zones: "ABCa", shards: 6}, func(t *testing.T, s *service) {
-		announce := func(keeps bool) {
-			err := bridge.Of(s.Node(web)).Gossip.Update(func(r *membership.Record) { r.KeepsSuccessors = keeps })
-			harness.WantErr(t, "update the record", err, nil)
-			time.Sleep(10 * time.Second)
-		}
-		var owned []int
-		wantInherited := func(when string, want int) {
-			s.AwaitSettled()
-			got := 0
-			for _, shard := range owned {
-				if s.Node(owner).Status().Shards[shard].Replicas[1] == s.Node(neighbour).ID() {
-					got++
-				}
-			}
-			if got != want {
-				t.Errorf("%s: node %d is the successor in %d of the shards %v, want %d", when, neighbour, got, owned, want)
-			}
-		}
 		if !bridge.Of(s.Node(web)).Gossip.Self().KeepsSuccessors {
-			t.Error("got a record without KeepsSuccessors, want every node with replicas to set it")
+			t.Error("got a record without KeepsSuccessors, which release 0.10.0 reads")
 		}
-		announce(false)
+		time.Sleep(10 * time.Second)
+		var owned []int
 		for shard := 1; shard <= s.shards; shard++ {
 			if s.AwaitOwner(shard) == owner {
 				owned = append(owned, shard)
 				s.setOrder(shard, owner, other, web)
 			}
 		}
-		wantInherited("beside an older node", 0)
-		announce(true)
-		wantInherited("after the upgrade", 1)
+		time.Sleep(10 * time.Second)
+		s.AwaitSettled()
+		inherited := 0
+		for _, shard := range owned {
+			if s.Node(owner).Status().Shards[shard].Replicas[1] == s.Node(neighbour).ID() {
+				inherited++
+			}
+		}
+		if inherited != 1 {
+			t.Errorf("node %d is the successor in %d of the shards %v, want 1", neighbour, inherited, owned)
+		}
 	})
 }
 
