@@ -3,9 +3,11 @@
 package sweep_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/sweep"
 )
 
@@ -82,6 +84,36 @@ func TestLoop_Late(t *testing.T) {
 		test.customers = 10
 		t.Run(title, func(t *testing.T) {
 			withFleet(t, test.setting, func(_ *testing.T, f *fleet) { test.play(f) })
+		})
+	}
+}
+
+// A loop whose listing is slow, or waits for a caller, runs on time.
+func TestLoop_SlowListingIsNotLate(t *testing.T) {
+	slowKeys := func(ctx context.Context, _ int, key string) error {
+		if key == "" {
+			syncx.Sleep(ctx, 3*time.Minute)
+		}
+		return nil
+	}
+	l := sweep.Loop{Every: 10 * time.Minute, Timeout: 5 * time.Minute, Concurrency: 2}
+	for title, s := range map[string]setting{
+		"SlowKeys":    {Loop: l, shards: 2, customers: 10, fault: slowKeys},
+		"BusyCallers": {Loop: l, shards: 8, customers: 8, paged: true, work: 100 * time.Second},
+	} {
+		s.nodes = 1
+		t.Run(title, func(t *testing.T) {
+			withFleet(t, s, func(t *testing.T, f *fleet) {
+				sleepUntil(10 * time.Minute)
+				var late time.Duration
+				for range 24 {
+					time.Sleep(10 * time.Second)
+					late = max(late, f.summary().Late)
+				}
+				if late > 0 {
+					t.Errorf("the second round was late by %v: %+v", late, f.summary())
+				}
+			})
 		})
 	}
 }

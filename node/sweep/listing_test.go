@@ -160,3 +160,46 @@ func TestLoop_WholeRoundIsBad(t *testing.T) {
 		}
 	})
 }
+
+// A Page that scans an unordered collection, and returns the part's next keys in a fixed order.
+func TestLoop_PageScansUnordered(t *testing.T) {
+	for _, title := range []string{"NewestFirst", "OneKeyEach", "Map"} {
+		s := setting{Loop: sweep.Loop{Every: 5 * time.Second}, nodes: 1, shards: 4, customers: 9}
+		s.declare = func(f *fleet, l *sweep.Loop) {
+			set := map[string]bool{}
+			for _, key := range f.keys {
+				set[key] = true
+			}
+			l.Keys = nil
+			l.Page = func(_ context.Context, p sweep.Part, after string) (page []string, _ error) {
+				source := slices.Clone(f.keys)
+				slices.Reverse(source)
+				if title == "Map" {
+					source = nil
+					for key := range set {
+						source = append(source, key)
+					}
+				}
+				for _, key := range source {
+					if p.Contains(key) && key > after {
+						page = append(page, key)
+					}
+				}
+				slices.Sort(page)
+				if title == "OneKeyEach" {
+					return page[:min(len(page), 1)], nil
+				}
+				return page, nil
+			}
+		}
+		t.Run(title, func(t *testing.T) {
+			withFleet(t, s, func(t *testing.T, f *fleet) {
+				time.Sleep(50 * time.Second)
+				h, _ := f.Node(0).Health(t.Context())
+				if got := f.tally(nil); got.least < 10 || got.repeats > 0 {
+					t.Errorf("got %+v, %q, %q, want 10 rounds without repeats", got, h.Problems, h.Warnings)
+				}
+			})
+		})
+	}
+}

@@ -144,3 +144,20 @@ func TestLoop_LogIsCut(t *testing.T) {
 		}
 	})
 }
+
+// A good key that was reported during an outage does not wait behind keys that always hang.
+func TestLoop_ReportedKeyBesideHangingKeys(t *testing.T) {
+	isBad := func(key string) bool { return key[5]%2 == 1 }
+	s := setting{Loop: sweep.Loop{Every: 10 * time.Second, Concurrency: 2, Timeout: 2 * time.Second}, nodes: 1, shards: 1, customers: 200, fault: hanging(workFor(isBad))}
+	withFleet(t, s, func(t *testing.T, f *fleet) {
+		time.Sleep(12 * time.Minute) // All hanging keys have long been reported by then.
+		f.setFault(hanging(workFor(func(key string) bool { return isBad(key) || key == customer(10) })))
+		time.Sleep(45 * time.Second)
+		f.setFault(hanging(workFor(isBad)))
+		f.forgetCalls()
+		time.Sleep(2 * time.Minute)
+		if got := f.tally(isBad); got.least < 9 {
+			t.Errorf("got %+v, want about 12 rounds for each good key", got)
+		}
+	})
+}

@@ -75,7 +75,7 @@ func (r *run) warnOfWait() {
 	if r.worker.Schedule == nil {
 		return
 	}
-	isStalled := r.isListing() && len(r.pending.reported) > 0 && r.judgment.isStalled(r.worker.evidence.load())
+	isStalled := r.isListing() && r.pending.waitingReported() > 0 && r.judgment.isStalled(r.worker.evidence.load())
 	r.warnIf(isStalled, "stalled", stalledWarning, r.worker.Name)
 	r.warnIf(r.isOverfull(), "overfull", overfullWarning, r.worker.Name)
 }

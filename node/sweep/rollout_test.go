@@ -6,6 +6,8 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -188,6 +190,42 @@ func TestLoop_BrokenReleaseBesideGuard(t *testing.T) {
 					t.Errorf("the broken process was ready after %v", took)
 				}
 				f.awaitServed(3*time.Minute, nil) // The work has moved.
+			})
+		})
+	}
+}
+
+// A broken release that lists the round again stays unready, however many repeated keys succeed, and in any order.
+func TestLoop_BrokenReleaseListsAgain(t *testing.T) {
+	for title, compare := range map[string]func(a, b string) int{
+		"SameOrder":   strings.Compare,
+		"Interleaved": func(a, b string) int { return strings.Compare(b[4:], a[4:]) },
+	} {
+		s := setting{Loop: sweep.Loop{Every: day, Concurrency: 4}, shards: 3, customers: 9000, work: 100 * time.Millisecond}
+		s.declare = func(f *fleet, l *sweep.Loop) {
+			if f.paged {
+				order := slices.SortedStableFunc(slices.Values(f.keys), compare)
+				l.Page = func(_ context.Context, p sweep.Part, after string) ([]string, error) {
+					rest := slices.Clone(order[slices.Index(order, after)+1:])
+					return slices.DeleteFunc(rest, func(key string) bool { return node.ShardOf(key, 3) != p.Index() }), nil
+				}
+			}
+			do := l.Do
+			l.Do = func(ctx context.Context, p sweep.Part, key string) error {
+				if f.hasSucceeded(key, p.Round()) {
+					time.Sleep(50 * time.Millisecond) // The guarded statement finds nothing to do.
+					return nil
+				}
+				return do(ctx, p, key)
+			}
+		}
+		t.Run(title, func(t *testing.T) {
+			withFleet(t, s, func(t *testing.T, f *fleet) {
+				time.Sleep(35 * time.Second)
+				f.paged = true
+				if took := f.restart(2, failing(workOn2), 40*time.Second); took < 40*time.Second {
+					t.Errorf("a broken process was ready after %v: %+v", took, f.tally(nil))
+				}
 			})
 		})
 	}

@@ -7,10 +7,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/sweep"
 )
 
 // A story of TestLoop_Invariant adapts a random setting, and returns what happens to the fleet. Node 0 stays up,
@@ -203,5 +206,92 @@ func listedOnce(s *setting, r *rand.Rand) func(*auditor) {
 		a.setFault(nil)
 		time.Sleep(20 * time.Second)
 		a.Await("all listed keys to be served", func() bool { return len(list.unserved(a.fleet)) == 0 })
+	}
+}
+
+// inBatches tells a story with DoBatch.
+func inBatches(tell story) story {
+	return func(s *setting, r *rand.Rand) func(*auditor) {
+		s.Batch = 2 + r.IntN(30)
+		return tell(s, r)
+	}
+}
+
+// withPauses pauses the loop now and then during a story. No call begins a moment after a pause.
+func withPauses(tell story) story {
+	return func(s *setting, r *rand.Rand) func(*auditor) {
+		play := tell(s, r)
+		running, paused := seconds(r, 10, 40), seconds(r, 8, 20)
+		return func(a *auditor) {
+			ctx, stop := context.WithCancel(a.t.Context())
+			n := a.Node(0)
+			insist := func(command func(context.Context, *node.Node, string) error) {
+				for command(a.t.Context(), n, a.Name) != nil && syncx.Sleep(a.t.Context(), time.Second) {
+				}
+			}
+			calls := func() (count int) {
+				a.locked(func() { count = a.calls })
+				return count
+			}
+			var pausing sync.WaitGroup
+			pausing.Go(func() { // Stops with ctx.
+				for syncx.Sleep(ctx, running) {
+					insist(sweep.Pause)
+					time.Sleep(6 * time.Second) // A watch may have to move to another replica.
+					before := calls()
+					time.Sleep(paused - 6*time.Second)
+					if got := calls() - before; got > 0 {
+						a.t.Errorf("got %d calls in a pause, want none", got)
+					}
+					insist(sweep.Resume)
+				}
+			})
+			defer pausing.Wait()
+			defer stop()
+			play(a)
+		}
+	}
+}
+
+// onSchedule tells a story with a Schedule. Afterwards, each key and Finished have had every round, in order.
+func onSchedule(tell story) story {
+	return func(s *setting, r *rand.Rand) func(*auditor) {
+		s.Every = 0
+		s.Schedule = cron.Every(night)
+		s.work /= 3
+		play := tell(s, r)
+		return func(a *auditor) {
+			play(a)
+			a.setFault(nil)
+			last := nightOf(time.Now())
+			within(10*time.Minute, func() bool {
+				got := a.summary()
+				return nightOf(got.Next) > last && got.Failing == 0 && got.PartsFinished == got.Parts
+			})
+			var finished []int
+			a.locked(func() {
+				for _, s := range a.finished {
+					finished = append(finished, nightOf(s.Round))
+				}
+			})
+			a.wantEachNight("Finished", finished, last)
+			for _, key := range a.keys {
+				a.wantEachNight(key, a.nightsOf(key), last)
+			}
+		}
+	}
+}
+
+// wantEachNight allows the repeats of a crash.
+func (a *auditor) wantEachNight(name string, nights []int, last int) {
+	reached := 0
+	for _, n := range nights {
+		if n > reached+1 || n < 1 {
+			break
+		}
+		reached = max(reached, n)
+	}
+	if reached < last {
+		a.t.Fatalf("%s: got the nights %v, want 1 to %d in order", name, nights, last)
 	}
 }

@@ -71,3 +71,9 @@ func allFailing(reports []report) []Name {
 	})
 	return slices.SortedFunc(maps.Keys(sums), func(a, b Name) int { return strings.Compare(a.String(), b.String()) })
 }
+
+// RunsOnPeer reports whether some peer has keys of a set.
+func (m *Monitor) RunsOnPeer(ctx context.Context, name Name) bool {
+	found := func(s survey) bool { return len(s.reports) > 0 }
+	return found(m.survey(ctx, question{Set: name}, m.peersInOrder(func(membership.Member) bool { return true }), found))
+}
