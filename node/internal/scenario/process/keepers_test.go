@@ -24,6 +24,7 @@ type keepers struct {
 	// Guarded by mu:
 	owner  int             // who said last that it owns the shard
 	writes []int           // acknowledged to each
+	first  node.Revision   // the first change, which follows the shard's base
 	last   []node.Revision // told to each
 	log    map[node.Revision]said
 	ops    []said
@@ -85,7 +86,10 @@ func (k *keepers) hear(i int, line string) {
 // eventLocked records a watch event. Nothing else is written, so every keeper must report every
 // revision once and in order, across restarts, and all keepers must agree.
 func (k *keepers) eventLocked(i int, x said) {
-	if x.rev != k.last[i]+1 {
+	if k.first == 0 {
+		k.first = x.rev
+	}
+	if x.rev != max(k.last[i]+1, k.first) {
 		k.t.Errorf("keeper %d was told of revision %d after %d", i, x.rev, k.last[i])
 	}
 	k.last[i] = x.rev

@@ -4,6 +4,7 @@ package process_test
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -138,11 +139,8 @@ func (w *workers) check() {
 	for shard, done := range w.done {
 		var last stint
 		var before node.Token
-		for token := node.Token(1); token <= w.high[shard]; token++ {
-			s, ok := done[token]
-			if !ok {
-				continue
-			}
+		for _, token := range slices.Sorted(maps.Keys(done)) {
+			s := done[token]
 			stints++
 			if before != 0 && (s.begun <= last.over || s.from <= last.to) {
 				w.t.Errorf("shard %d: token %d has %+v, and token %d before it %+v", shard, token, s, before, last)

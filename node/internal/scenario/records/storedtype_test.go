@@ -155,7 +155,7 @@ func TestStoredType_TasksAndEntities(t *testing.T) {
 	})
 }
 
-// The new release reads and repairs an old record. A write of the old release resets the new field.
+// The new release reads and repairs an old record. An update by the old release keeps the new field.
 func TestStoredType_Records(t *testing.T) {
 	type oldLimits struct{ MaxUploads int }
 	type newLimits struct{ MaxUploads, MaxBytes int }
@@ -183,6 +183,6 @@ func TestStoredType_Records(t *testing.T) {
 		_, err = records.Update(ctx, "limits", func(l newLimits, _ bool) (newLimits, error) { return newLimits{l.MaxUploads, 1}, nil })
 		expect("after the new release's write", newLimits{500, 1})
 		_, err = node.Typed[oldLimits]{Shard: shard}.Update(ctx, "limits", func(l oldLimits, _ bool) (oldLimits, error) { return oldLimits{l.MaxUploads + 1}, nil })
-		expect("in the rollback", newLimits{501, 4096})
+		expect("in the rollback", newLimits{501, 1})
 	})
 }

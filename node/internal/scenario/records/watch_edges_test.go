@@ -205,11 +205,13 @@ func TestWatch_ProgressOfEmptyShard(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(nil)
 		c.AwaitReady()
+		base, err := c.Node(0).ShardAt(1).Base(t.Context())
+		harness.WantErr(t, "find the base", err, nil)
 		for _, i := range []int{0, remote} {
 			m := c.Mirror(c.Node(i).ShardAt(1), "", &node.WatchOptions{Progress: true})
 			time.Sleep(12 * time.Second)
-			if p := m.Progress(); len(p) < 2 || p[0] != 0 {
-				t.Errorf("node %d: got progress %v, want revision 0 twice", i, p)
+			if p := m.Progress(); len(p) < 2 || p[0] != node.Revision(base) {
+				t.Errorf("node %d: got progress %v, want the base %d twice", i, p, base)
 			}
 			m.Stop()
 		}
