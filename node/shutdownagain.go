@@ -16,6 +16,14 @@ var errAwaitsCaller = fmt.Errorf("shut down: %w: the node is already stopping, a
 // shutdownHookKey marks the context of the functions of OnShutdown.
 type shutdownHookKey struct{}
 
+// stopContinuesWithout reports whether a stop has begun that does not depend on the call of Shutdown with ctx.
+// A service, or the caller of HandOver, calls Shutdown itself once its last requests have finished. That caller
+// may have derived its context from a request, so only an ended context counts after HandOver.
+func (n *Node) stopContinuesWithout(ctx context.Context) bool {
+	handOverEndedCaller := n.stopping() && ctx.Err() != nil
+	return n.life.shutdownBegun.Load() || n.rt.StopDelay.Begun() || handOverEndedCaller
+}
+
 // stopAwaits reports whether ctx belongs to a callback that a stop waits for. Such a callback must neither
 // wait for the stop, nor cut it short.
 func stopAwaits(ctx context.Context) bool {

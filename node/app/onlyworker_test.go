@@ -91,13 +91,15 @@ func leadWorkload(_ *testing.T, n *node.Node) workload {
 	}}
 }
 
-func poolWorkload(t *testing.T, n *node.Node) workload {
+func poolWorkload(t *testing.T, n *node.Node) workload { return limitedPoolWorkload(t, n, 0) }
+
+func limitedPoolWorkload(t *testing.T, n *node.Node, limit int) workload {
 	p, err := pool.Open(t.Context(), n, "workers", 4)
 	if err != nil {
 		t.Fatal(err)
 	}
 	run := func(ctx context.Context, work func(context.Context) error) error {
-		return p.Own(ctx, nil, func(ctx context.Context, _ *pool.Partition) error { return work(ctx) })
+		return p.Own(ctx, &pool.OwnOptions{Max: limit}, func(ctx context.Context, _ *pool.Partition) error { return work(ctx) })
 	}
 	return workload{run, requestTo(t, n, p.Forward(keyInPath, nil, answerOK))}
 }
@@ -149,13 +151,23 @@ func TestService_WorkDuringDelay(t *testing.T) {
 	} {
 		for _, alone := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s/alone=%v", name, alone), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { checkWorkDuringDelay(t, open, alone) })
+				synctest.Test(t, func(t *testing.T) { checkWorkDuringDelay(t, open, alone, alone) })
 			})
 		}
 	}
 }
 
-func checkWorkDuringDelay(t *testing.T, open func(*testing.T, *node.Node) workload, alone bool) {
+// A worker also keeps its partitions if the limit of the other worker leaves no room for them.
+func TestService_PoolWithMaxDuringDelay(t *testing.T) {
+	for limit, wantKept := range map[int]bool{2: true, 3: true, 4: false} {
+		t.Run(fmt.Sprint("Max=", limit), func(t *testing.T) {
+			open := func(t *testing.T, n *node.Node) workload { return limitedPoolWorkload(t, n, limit) }
+			synctest.Test(t, func(t *testing.T) { checkWorkDuringDelay(t, open, false, wantKept) })
+		})
+	}
+}
+
+func checkWorkDuringDelay(t *testing.T, open func(*testing.T, *node.Node) workload, alone, wantKept bool) {
 	c := nodetest.New(t, 3, &nodetest.Options{Shards: 2})
 	c.AwaitSettled()
 	loads := []workload{open(t, c.Node(0)), open(t, c.Node(1)), open(t, c.Node(2))}
@@ -180,7 +192,7 @@ func checkWorkDuringDelay(t *testing.T, open func(*testing.T, *node.Node) worklo
 	}
 	time.Sleep(10 * time.Second)
 	before := running[0].Load()
-	if alone && before == 0 {
+	if wantKept && before == 0 {
 		t.Error("got no callback before the signal")
 	}
 
@@ -199,10 +211,10 @@ func checkWorkDuringDelay(t *testing.T, open func(*testing.T, *node.Node) worklo
 		time.Sleep(250 * time.Millisecond)
 	}
 	here, there := running[0].Load(), running[1].Load()
-	if alone && here != before {
+	if wantKept && here != before {
 		t.Errorf("got %d callbacks near the end of the delay, want all %d", here, before)
 	}
-	if !alone && (here > 0 || there == 0) {
+	if !wantKept && (here > 0 || there == 0) {
 		t.Errorf("got %d callbacks on the stopping worker and %d on the other worker, want all on the other", here, there)
 	}
 	tasks.Wait()
