@@ -22,6 +22,8 @@ type Options struct {
 	// Slack, if set, returns the time to add to Dead and DialTimeout while the process or the network
 	// is slow. It must not block.
 	Slack func() time.Duration
+	// DialSlack, if set, returns the further time that a dial of a distant peer needs. It must not block.
+	DialSlack func(addr string) time.Duration
 	// Idle is how long a client keeps a connection without calls. Default 1 min.
 	Idle time.Duration
 	// DialTimeout bounds a dial, regardless of the callers' contexts. Default 2 s.
@@ -55,6 +57,9 @@ func (o *Options) withDefaults() Options {
 	c.MaxInFlight = positiveOr(c.MaxInFlight, 4096)
 	if c.Slack == nil {
 		c.Slack = func() time.Duration { return 0 }
+	}
+	if c.DialSlack == nil {
+		c.DialSlack = func(string) time.Duration { return 0 }
 	}
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()

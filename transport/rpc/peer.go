@@ -101,7 +101,7 @@ func (c *Client) pruneFailedLocked(now time.Time) {
 
 // runDial dials and records the outcome.
 func (c *Client) runDial(d *dial, addr string) {
-	ctx, cancel := context.WithTimeout(c.ctx, c.opts.DialTimeout+c.opts.Slack())
+	ctx, cancel := context.WithTimeout(c.ctx, c.opts.DialTimeout+c.opts.Slack()+c.opts.DialSlack(addr))
 	defer cancel()
 	began := time.Now()
 	nc, err := c.transport.Dial(ctx, transport.RPC, addr)

@@ -13,10 +13,6 @@ import (
 // dial connects to the present address of target and introduces this node. The connection is
 // tracked; drop ends it.
 func (n *Net) dial(ctx context.Context, p transport.Proto, target string) (c net.Conn, addr string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, n.f.c.allow(dialTimeout))
-	defer cancel()
-	stop := context.AfterFunc(n.ctx, cancel)
-	defer stop()
 	defer func() {
 		if err != nil {
 			n.f.count.dialErrors.Add(1)
@@ -27,6 +23,10 @@ func (n *Net) dial(ctx context.Context, p transport.Proto, target string) (c net
 	if !ok {
 		return nil, "", fmt.Errorf("%w: %s", errUnknownAddr, target)
 	}
+	ctx, cancel := context.WithTimeout(ctx, n.f.c.allowDial(addr))
+	defer cancel()
+	stop := context.AfterFunc(n.ctx, cancel)
+	defer stop()
 	n.f.count.dials.Add(1)
 	c, err = n.f.c.Transport.Dial(ctx, p, addr)
 	if err != nil {

@@ -126,7 +126,7 @@ func (n *Net) GetConnection(ctx context.Context, target string) (raftio.IConnect
 	return c, nil
 }
 
-// GetSnapshotConnection connects to the target's node for one snapshot. It blocks up to 1.5 s, or
+// GetSnapshotConnection connects to the target's node for one snapshot. It blocks for one dial, or
 // until ctx ends, and returns why it failed.
 func (n *Net) GetSnapshotConnection(ctx context.Context, target string) (raftio.ISnapshotConnection, error) {
 	c, _, err := n.dial(ctx, transport.Snapshot, registry.Node(target))

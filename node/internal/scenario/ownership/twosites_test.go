@@ -14,12 +14,14 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// forEachDistance runs test with each round trip, which is given in milliseconds.
+// forEachDistance runs test with each round trip, which is given in milliseconds. The nodes have a secret, because
+// an encrypted connection needs the most round trips.
 func forEachDistance(t *testing.T, nodes int, distances []time.Duration, test func(t *testing.T, c *nodetest.Cluster, roundTrip time.Duration)) {
 	for _, ms := range distances {
 		roundTrip := ms * time.Millisecond
 		t.Run(fmt.Sprint(roundTrip), func(t *testing.T) {
-			harness.Run(t, nodes, &nodetest.Options{Replicas: nodes}, func(t *testing.T, c *nodetest.Cluster) { test(t, c, roundTrip) })
+			opts := &nodetest.Options{Replicas: nodes, Secret: []byte("the secret of a cluster in two distant sites")}
+			harness.Run(t, nodes, opts, func(t *testing.T, c *nodetest.Cluster) { test(t, c, roundTrip) })
 		})
 	}
 }
@@ -64,7 +66,7 @@ func TestTwoSites_DistantOwner(t *testing.T) {
 
 // An owner passes its shard to workers that are far from the quorum.
 func TestTwoSites_DistantWorkers(t *testing.T) {
-	forEachDistance(t, 5, []time.Duration{400}, func(t *testing.T, c *nodetest.Cluster, roundTrip time.Duration) {
+	forEachDistance(t, 5, []time.Duration{270}, func(t *testing.T, c *nodetest.Cluster, roundTrip time.Duration) {
 		c.PinOwner(1, 0)
 		moveAway(c, roundTrip, 3, 4)
 		time.Sleep(10 * time.Second)
@@ -73,9 +75,37 @@ func TestTwoSites_DistantWorkers(t *testing.T) {
 	})
 }
 
+// A shard does not move to workers that are too far from the quorum to keep a lease.
+func TestTwoSites_WorkersTooFarForLease(t *testing.T) {
+	forEachDistance(t, 5, []time.Duration{450}, func(t *testing.T, c *nodetest.Cluster, roundTrip time.Duration) {
+		c.PinOwner(1, 0)
+		moveAway(c, roundTrip, 3, 4)
+		time.Sleep(10 * time.Second)
+		c.UnpinOwner(1)
+		for _, i := range []int{3, 4} {
+			// Stops with the test.
+			go c.Node(i).Own(t.Context(), nil, func(ctx context.Context, _ node.Ownership) error {
+				<-ctx.Done()
+				return nil
+			})
+		}
+		const seconds = 20
+		ownerless := 0
+		for range seconds {
+			time.Sleep(time.Second)
+			if c.Owner(1) < 0 {
+				ownerless++
+			}
+		}
+		if ownerless > 1 { // A move between the near nodes may coincide with one sample.
+			t.Errorf("got no owner in %d of %d samples, want at most 1", ownerless, seconds)
+		}
+	})
+}
+
 // A drain moves a replica to a distant node, and then removes the old replica.
 func TestTwoSites_ChangeOfMembers(t *testing.T) {
-	forEachDistance(t, 3, []time.Duration{400, 600}, func(t *testing.T, c *nodetest.Cluster, roundTrip time.Duration) {
+	forEachDistance(t, 3, []time.Duration{400, 1500}, func(t *testing.T, c *nodetest.Cluster, roundTrip time.Duration) {
 		distant := c.Add(nil)
 		c.AwaitReady()
 		moveAway(c, roundTrip, distant)
