@@ -24,9 +24,13 @@ const (
 )
 
 // seeds returns the range of seeds to run. OARLOCK_SEEDS is one seed, or a range such as 1-100.
-// Without it, the arguments say how many seeds run. A test without seeds is skipped.
+// Without it, the arguments say how many seeds run. A test without seeds is skipped. Under replay, only
+// the seed of that command runs.
 func seeds(t *testing.T, usual, nightly uint64) (first, last uint64) {
 	text := os.Getenv("OARLOCK_SEEDS")
+	if underReplay() {
+		text = os.Getenv("OARLOCK_SEED")
+	}
 	if text == "" && os.Getenv("OARLOCK_NIGHTLY") != "" {
 		return 1, nightly
 	} else if text == "" {
@@ -47,22 +51,18 @@ func seeds(t *testing.T, usual, nightly uint64) (first, last uint64) {
 	return first, last
 }
 
-// Random schedules of all faults violate no guarantee, and none of nodetest's invariants.
-func TestVirtual(t *testing.T) {
-	first, last := seeds(t, 3, 1000)
-	for seed := first; seed <= last; seed++ {
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			t.Parallel()
-			checkHistory(t, seed, func(events *history.Log) { runVirtual(t, seed, events, nil) })
-		})
-	}
-}
+// underReplay reports whether the command in node/nodetest/replay runs the tests.
+func underReplay() bool { return os.Getenv("OARLOCK_REPLAY") != "" }
 
 // checkHistory checks the history that run records, and explains a failure.
 func checkHistory(t *testing.T, seed uint64, run func(*history.Log)) {
 	var events history.Log
 	defer func() { // also runs after a fatal error in the bubble
-		if h := events.Events(); t.Failed() || len(violations(h)) > 0 {
+		h := events.Events()
+		for checker, found := range violations(h) {
+			violate(t, checker, "%s", found[0].Text)
+		}
+		if t.Failed() {
 			explain(t, seed, h)
 		}
 	}()
@@ -78,26 +78,19 @@ func explain(t *testing.T, seed uint64, h history.Events) {
 	if err != nil {
 		t.Error(err)
 	}
-	t.Errorf("seed %d failed. Goroutines are scheduled differently each time, so run it repeatedly:\n"+
-		"OARLOCK_SEEDS=%[1]d go test -tags integration -count=20 -failfast -run %[2]s ./bench/chaos", seed, t.Name())
+	if !underReplay() {
+		t.Logf("seed %d failed. Goroutines are scheduled differently each time, so run it repeatedly:\n"+
+			"OARLOCK_SEEDS=%[1]d go test -tags integration -count=20 -failfast -run %[2]s ./bench/chaos", seed, t.Name())
+	}
 }
 
-// runVirtual runs the seed's schedule on three to five nodes. If change is not nil, it can modify
-// the schedule first.
-func runVirtual(t *testing.T, seed uint64, events *history.Log, change func(*schedule.Schedule, *virtualCluster)) {
+// runVirtual runs a schedule on three nodes, after change has modified it.
+func runVirtual(t *testing.T, events *history.Log, change func(*schedule.Schedule, *virtualCluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		// Nodes, shards and encryption cost time, so most seeds have few. The periods are coprime,
-		// so that every combination occurs.
-		nodes := []int{5, 3, 3, 3, 4, 3, 3}[seed%7]
-		o := nodetest.Options{Shards: []int{2, 1, 1}[seed%3], Seed: seed, SnapshotEntries: 30}
-		if seed%4 == 2 {
-			o.Secret = []byte("the secret of the virtual fault lab")
-		}
-		v := newVirtualCluster(t, nodes, o, events)
+		const seed = 1
+		v := newVirtualCluster(t, 3, nodetest.Options{Shards: 1, Seed: seed, SnapshotEntries: 30}, events)
 		s := v.schedule(seed)
-		if change != nil {
-			change(s, v)
-		}
+		change(s, v)
 		if err := s.Run(t.Context()); err != nil {
 			t.Error(err)
 		}
@@ -128,7 +121,7 @@ func violations(h history.Events) map[string][]check.Violation {
 func TestChecks_FindAnOwnerWithAFrozenClock(t *testing.T) {
 	t.Parallel()
 	var events history.Log
-	runVirtual(t, 1, &events, func(s *schedule.Schedule, v *virtualCluster) {
+	runVirtual(t, &events, func(s *schedule.Schedule, v *virtualCluster) {
 		s.Duration = 2 * time.Second
 		s.Faults = []schedule.Fault{breaksClock(fault("frozen owner", func(schedule.Target) {
 			time.Sleep(5 * time.Second) // until the owners have settled
@@ -159,7 +152,7 @@ func TestChecks_FindAnOwnerWithAFrozenClock(t *testing.T) {
 func TestChecks_FindANodeThatDoesNotRecover(t *testing.T) {
 	t.Parallel()
 	var events history.Log
-	runVirtual(t, 1, &events, func(s *schedule.Schedule, v *virtualCluster) {
+	runVirtual(t, &events, func(s *schedule.Schedule, v *virtualCluster) {
 		s.RecoverWithin = 15 * time.Second
 		s.Faults = []schedule.Fault{fault("lasting partition", func(schedule.Target) { v.c.Isolate(2) }, nil)}
 	})

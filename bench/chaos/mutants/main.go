@@ -1,7 +1,9 @@
 // Mutants shows that the fault lab catches faults. It breaks one safety rule of the library at a
 // time, with go build -overlay, and fails unless a check of the lab reports a violation.
 //
-//	go run ./bench/chaos/mutants [-seed FIRST] [-seeds N] [-v] [NAME...]
+//	go run ./bench/chaos/mutants [-operator] [-seed FIRST] [-seeds N] [-v] [NAME...]
+//
+// With -operator, it instead measures how many seeds the random operator needs to find each mutant.
 //
 // See docs/internals/checks.md.
 package main
@@ -21,9 +23,10 @@ func main() {
 	first := flag.Int("seed", 1, "the first seed of the aimed runs")
 	seeds := flag.Int("seeds", 3, "the number of seeds for each mutant")
 	verbose := flag.Bool("v", false, "print a violation for each mutant")
+	operator := flag.Bool("operator", false, "search with the random operator under replay; without names, for ten mutants of the guarantees")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, flag.Args(), *first, *seeds, *verbose)
+	err := run(ctx, flag.Args(), *first, *seeds, *verbose, *operator)
 	if ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
@@ -34,9 +37,12 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, names []string, first, seeds int, verbose bool) error {
+func run(ctx context.Context, names []string, first, seeds int, verbose, operator bool) error {
 	if seeds < 1 {
 		return fmt.Errorf("-seeds is %d: give at least 1", seeds)
+	}
+	if operator && len(names) == 0 {
+		names = guaranteeMutants()
 	}
 	mutants, err := choose(names)
 	if err != nil {
@@ -59,6 +65,9 @@ func run(ctx context.Context, names []string, first, seeds int, verbose bool) er
 		return err
 	}
 	defer func() { _ = os.RemoveAll(l.temp) }() // the verdict does not depend on this
+	if operator {
+		return l.searchAll(ctx, mutants)
+	}
 	fmt.Println("Running the unbroken tree.")
 	if err := l.baseline(ctx, mutants); err != nil {
 		return err

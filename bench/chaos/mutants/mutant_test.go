@@ -119,8 +119,8 @@ func TestMutant_Violation(t *testing.T) {
 // Bad arguments are errors, and not an empty run that passes.
 func TestRun_BadArguments(t *testing.T) {
 	for want, err := range map[string]error{
-		`no mutant is named "typo"`: run(t.Context(), []string{"typo"}, 1, 1, false),
-		"-seeds is 0":               run(t.Context(), nil, 1, 0, false),
+		`no mutant is named "typo"`: run(t.Context(), []string{"typo"}, 1, 1, false, false),
+		"-seeds is 0":               run(t.Context(), nil, 1, 0, false, false),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)
