@@ -20,7 +20,7 @@ seed_digits := 0-3 4-6 7-9
 kinds := \
 	mixed mixed-programs \
 	lab lab-mixed $(LASTING:%=lasting-%) \
-	virtual virtual-lasting virtual-work virtual-asleep virtual-rest mutants \
+	virtual virtual-lasting virtual-work virtual-asleep virtual-rest mutants replay \
 	sick-work sick-crashes sick-crashes-rest sick-disks sick-rest $(scenarios:%=scenario-%) \
 	$(seed_digits:%=scenario-moves-%) scenario-own-0 scenario-own-1 \
 	model-walks model-rest deep-programs deep-public deep-log deep-rest \
@@ -69,7 +69,7 @@ $(LASTING:%=lasting-%): lasting-%:
 	$(MAKE) chaos-lasting-$*
 
 virtual:
-	$(call seeds,100) $(deep) bench/chaos -run ^TestVirtual
+	$(call seeds,100) $(deep) bench/chaos -run ^TestOperator
 
 virtual-lasting:
 	$(call seeds,1) $(deep) bench/chaos -run '^TestLasting$$' -skip /failing-work
@@ -81,10 +81,15 @@ virtual-asleep:
 	$(call seeds,1) $(deep) bench/chaos -run ^TestLasting.
 
 virtual-rest:
-	$(call seeds,5) $(deep) bench/chaos -skip '^Test(Virtual|Lasting)'
+	$(call seeds,5) $(deep) bench/chaos -skip '^Test(Operator|Lasting)'
 
 mutants:
 	go run ./bench/chaos/mutants -seed $(SEED)
+
+# The kind "virtual" remains, because replay never switches goroutines between atomic operations.
+replay:
+	$(deep) node/nodetest/replay
+	go run ./node/nodetest/replay -tags integration -seed $(SEED)-$$(($(SEED) + 199)) -run '^TestOperator$$' ./bench/chaos
 
 # The ordinary tests with more seeds and cases
 
@@ -126,7 +131,7 @@ model-rest:
 	$(deep) node/internal/shard/owner -skip ^TestModel_Walks
 
 # These packages and tests have kinds of their own.
-covered := bench/chaos $(addprefix node/internal/,compat raft/raftlog shard/owner scenario/sick $(scenarios:%=scenario/%))
+covered := bench/chaos node/nodetest/replay $(addprefix node/internal/,compat raft/raftlog shard/owner scenario/sick $(scenarios:%=scenario/%))
 module_tests := ^Test(Beside|Embedding_Replacements)
 proxy_tests  := ^TestRolloutBehindHAProxy
 
