@@ -63,6 +63,27 @@ func TestKill_AcknowledgesNoLostWrite(t *testing.T) {
 	}
 }
 
+// A sole voter needs no network to commit, and its disk may keep unsynced writes. A call that begins after
+// the kill must still have no effect, because a dead process makes no calls.
+func TestKill_RefusesLaterCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := New(t, 1, nil)
+		c.AwaitReady()
+		c.Disk(0).LoseUnsynced(false)
+		shard := c.Node(0).ShardAt(1)
+		killSlowly(t, c, 0, func() {
+			if _, err := shard.Put(t.Context(), "late", nil, nil); !errors.Is(err, node.ErrClosed) {
+				t.Errorf("write after the kill: got %v, want ErrClosed", err)
+			}
+		})
+		c.Restart(0)
+		c.AwaitReady()
+		if _, err := c.Node(0).ShardAt(1).Get(t.Context(), "late"); !errors.Is(err, node.ErrNotFound) {
+			t.Errorf("read after the restart: got %v, want ErrNotFound", err)
+		}
+	})
+}
+
 // heldProposals delays the proposals of shard 1 until the channel is closed.
 type heldProposals chan struct{}
 
