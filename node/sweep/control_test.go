@@ -4,6 +4,7 @@ package sweep_test
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -99,4 +100,37 @@ func TestDelete(t *testing.T) {
 			t.Errorf("got the records %v, want none", got)
 		}
 	})
+}
+
+// While the shard of the control record has no quorum, a loop that starts learns from a peer whether it is paused.
+func TestLoop_ControlShardIsDown(t *testing.T) {
+	for title, isPaused := range map[string]bool{"Running": false, "Paused": true} {
+		s := setting{Loop: sweep.Loop{Every: 5 * time.Second}, nodes: 5, shards: 8, customers: 80}
+		s.config = func(_ int, c *node.Config) { c.Replicas = 3 }
+		t.Run(title, func(t *testing.T) {
+			withFleet(t, s, func(t *testing.T, f *fleet) {
+				f.AwaitSettled()
+				if isPaused {
+					f.command(sweep.Pause, nil)
+				}
+				lost := f.Replicas(loops.ControlShard(f.Node(0), f.Name).ID())[:2]
+				for _, i := range lost {
+					f.kill(i)
+				}
+				time.Sleep(20 * time.Second)
+				for i := range f.nodes {
+					if !slices.Contains(lost, i) {
+						f.stops[i]()
+						f.start(i)
+						time.Sleep(8 * time.Second)
+					}
+				}
+				f.forgetCalls()
+				time.Sleep(10 * time.Second)
+				if got := f.tally(nil); (got.calls == 0) != isPaused {
+					t.Errorf("got %+v, want calls only without a pause", got)
+				}
+			})
+		})
+	}
 }
