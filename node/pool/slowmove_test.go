@@ -15,6 +15,15 @@ import (
 // searched for relays would multiply the requests that the nodes with replicas pass on.
 func TestOwn_SlowMoveRequests(t *testing.T) {
 	t.Parallel()
+	// One cluster needs 2.5 requests on average, and rarely 3.6. Searching workers need 3.9.
+	mean := (requestsPerSlowMove(t) + requestsPerSlowMove(t)) / 2
+	if mean > 3.3 {
+		t.Errorf("the nodes with replicas sent %.1f requests for each move, want at most 3.3", mean)
+	}
+}
+
+func requestsPerSlowMove(t *testing.T) (requests float64) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		const replicas, workers, joiners, share = 3, 48, 12, 6
 		const size, moves = workers * share, joiners * share
@@ -43,8 +52,7 @@ func TestOwn_SlowMoveRequests(t *testing.T) {
 			}
 		}
 		f.awaitCounts(size, slices.Repeat([]int{share}, workers)...)
-		if got := float64(passedOn()-before) / moves; got > 3.3 {
-			t.Errorf("the nodes with replicas sent %.1f requests for each move, want at most 3.3", got)
-		}
+		requests = float64(passedOn()-before) / moves
 	})
+	return requests
 }
