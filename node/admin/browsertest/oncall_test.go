@@ -175,7 +175,7 @@ func (s *shift) readUnreadable() {
 }
 
 func (s *shift) openLists() {
-	for _, page := range []string{"locks", "cron"} {
+	for _, page := range []string{"locks", "keys", "cron"} {
 		s.open(s.pages + page)
 		s.await("the cause and the next step come first", "/^All shards have stopped.*Cause: Nodes.*Next step: Start/s.test(document.querySelector('main').innerText)")
 		s.wantNoText("interrupted", "has no owner")
