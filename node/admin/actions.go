@@ -16,6 +16,7 @@ type action struct {
 	Title       string // also labels the button
 	Consequence string
 	Back        string // the page to return to
+	detail      string // if set, the page to return to instead; it takes the action's parameter name
 	done        string // the message on that page
 	method      string // of the route; empty means POST
 	route       string // empty means the action's own name
@@ -53,7 +54,7 @@ func actions() map[string]action {
 		},
 		"resume-jobs": {
 			Title: "Resume jobs", Back: homePage, done: "Jobs are running again.",
-			Consequence: "Every job and due time whose completion the restore or recovery lost runs a second time, unless it was marked complete. This cannot be undone.",
+			Consequence: "Every job and due time whose completion the restore or recovery lost runs a second time, unless it was marked complete or skipped. This cannot be undone.",
 		},
 		"finish-upgrade": {
 			Title: "Finish upgrade", Back: homePage, done: "The upgrade is finished.",
@@ -97,6 +98,26 @@ func actions() map[string]action {
 		"restart-task": {
 			Title: "Restart task", Back: "tasks", done: "A restart was requested.",
 			Consequence: "The task stops and runs again. A run that is already stopping and overruns its time loses the key, and the next run starts beside it. Only fencing then keeps the old run out.",
+		},
+		"pause-loop": {
+			Title: "Pause loop", Back: "loops", detail: "loop", done: "The loop is paused.",
+			Consequence: "No new call starts until the loop is resumed. Calls in progress continue. A paused loop is never reported as late.",
+		},
+		"resume-loop": {
+			Title: "Resume loop", Back: "loops", detail: "loop", done: "The loop was resumed.",
+			Consequence: "The round continues where it stopped. A loop with a schedule then runs every round that it has missed, unless you skip those rounds first.",
+		},
+		"trigger-loop": {
+			Title: "Repeat round", Back: "loops", detail: "loop", done: "The round will be repeated.",
+			Consequence: "The latest round runs again now for all keys, including those that have succeeded.",
+		},
+		"skip-loop-rounds": {
+			Title: "Skip rounds", Back: "loops", detail: "loop", done: "The rounds were skipped.",
+			Consequence: "Every unfinished round up to and including this one stops or never runs, so its remaining keys are left out. Failing keys are still retried. This cannot be undone.",
+		},
+		"delete-loop": {
+			Title: "Delete loop", Back: "loops", done: "The loop was deleted.",
+			Consequence: "The loop's progress, failing keys and missed rounds are forgotten. If a process runs the loop again, it starts as a new loop.",
 		},
 		"drain": {
 			Title: "Drain node", Back: "nodes", done: "The node is drained and can be stopped.",
@@ -196,6 +217,9 @@ func (c *call) perform(name string, a action) {
 func (c *call) returnAddress(a action) *url.URL {
 	if set := c.query.Get("set"); set != "" {
 		return &url.URL{Path: "task-set", RawQuery: "set=" + url.QueryEscape(set)}
+	}
+	if a.detail != "" {
+		return &url.URL{Path: a.detail, RawQuery: "name=" + url.QueryEscape(c.query.Get("name"))}
 	}
 	return &url.URL{Path: a.Back}
 }

@@ -27,13 +27,13 @@ type Permission string
 const (
 	// PermStatus allows reading health, members, shards, the plan and the timeline.
 	PermStatus Permission = "status"
-	// PermRead allows reading keys, values, locks, jobs, pools, entities, schedules and services.
+	// PermRead allows reading keys, values, locks, jobs, pools, entities, schedules, loops and services.
 	// Without it, the status hides the keys and errors in its problems and warnings.
 	PermRead Permission = "read"
 	// PermWrite allows putting and deleting records.
 	PermWrite Permission = "write"
-	// PermOperate allows releasing locks, changing jobs, tasks and schedules, and draining and
-	// removing nodes.
+	// PermOperate allows releasing locks, changing jobs, tasks, loops and schedules, and draining
+	// and removing nodes.
 	PermOperate Permission = "operate"
 	// PermBackup allows downloading a backup, which contains all data.
 	PermBackup Permission = "backup"

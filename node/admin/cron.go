@@ -2,11 +2,14 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/cron"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 )
 
 const (
@@ -109,7 +112,11 @@ func (c *call) schedules() (Schedules, error) {
 }
 
 func (c *call) scheduleRuns() (runs []ScheduleRun, err error) {
-	attempts, err := cron.History(c.ctx(), c.node, c.query.Get("name"))
+	name, err := c.scheduleName()
+	if err != nil {
+		return nil, err
+	}
+	attempts, err := cron.History(c.ctx(), c.node, name)
 	for _, a := range attempts {
 		runs = append(runs, ScheduleRun{
 			Due: a.Due, Attempt: a.Number, Triggered: a.Triggered, Token: a.Token, Node: a.Node,
@@ -119,10 +126,28 @@ func (c *call) scheduleRuns() (runs []ScheduleRun, err error) {
 	return runs, err
 }
 
-func (c *call) pauseSchedule() error { return cron.Pause(c.ctx(), c.node, c.query.Get("name")) }
+func (c *call) pauseSchedule() error { return c.changeSchedule(cron.Pause) }
 
-func (c *call) resumeSchedule() error { return cron.Resume(c.ctx(), c.node, c.query.Get("name")) }
+func (c *call) resumeSchedule() error { return c.changeSchedule(cron.Resume) }
 
-func (c *call) triggerSchedule() error { return cron.Trigger(c.ctx(), c.node, c.query.Get("name")) }
+func (c *call) triggerSchedule() error { return c.changeSchedule(cron.Trigger) }
 
-func (c *call) deleteSchedule() error { return cron.Delete(c.ctx(), c.node, c.query.Get("name")) }
+func (c *call) deleteSchedule() error { return c.changeSchedule(cron.Delete) }
+
+func (c *call) changeSchedule(change func(context.Context, *node.Node, string) error) error {
+	name, err := c.scheduleName()
+	if err != nil {
+		return err
+	}
+	return change(c.ctx(), c.node, name)
+}
+
+// scheduleName refuses the private schedule of a loop, whose name appears in the list of jobs. A trigger of that
+// schedule would add a round for all keys, and its pause would be invisible.
+func (c *call) scheduleName() (string, error) {
+	name := c.query.Get("name")
+	if loop, ok := strings.CutPrefix(name, keyspace.Loops); ok {
+		return "", fmt.Errorf("%w: this schedule belongs to the loop %s: operate that loop instead", node.ErrInvalid, quote(loop))
+	}
+	return name, nil
+}

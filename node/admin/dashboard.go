@@ -41,6 +41,8 @@ func pages() []page {
 		{"tasks", "Tasks", "", PermRead, "", answer((*call).taskSets)},
 		{"task-set", "Task set", "tasks", PermRead, pageParams + "set failing", answer((*call).tasks)},
 		{"task", "Task", "tasks", PermRead, "set key", answer((*call).taskView)},
+		{"loops", "Loops", "", PermRead, "", answer((*call).loops)},
+		{"loop", "Loop", "loops", PermRead, "name", answer((*call).loop)},
 		{"pools", "Pools", "", PermRead, "", answer((*call).pools)},
 		{"entities", "Entities", "", PermRead, "", answer((*call).entityKinds)},
 		{"entity-keys", "Entities", "entities", PermRead, pageParams + "kind", answer((*call).entityKeys)},

@@ -86,6 +86,9 @@ func wantNoMarker(t *testing.T, n *node.Node) {
 	for _, screen := range append(admin.Screens(), "sign-in", "missing") {
 		requests = append(requests, "GET ui/"+screen)
 	}
+	for _, loop := range []string{"invoices", "reports"} { // The deletion is refused.
+		requests = append(requests, "GET v1/loop?name="+loop, "GET ui/loop?name="+loop, "POST v1/delete-loop?name="+loop)
+	}
 	answers := map[string]string{}
 	guarded, open := serve(t, n, tokens()), serve(t, n, nil)
 	for _, request := range requests {
@@ -130,6 +133,12 @@ func startFailingWork(ctx context.Context, n *node.Node) {
 		Name: "invoices", Every: time.Minute,
 		Keys: func(context.Context) ([]string, error) { return []string{marker + "-loop"}, nil },
 		Do:   func(context.Context, sweep.Part, string) error { return errMarked },
+	}.Run(ctx, n)
+	go sweep.Loop{
+		Name: "reports", Schedule: cron.Every(time.Minute),
+		Keys:     func(context.Context) ([]string, error) { return []string{marker + "-report"}, nil },
+		Do:       func(context.Context, sweep.Part, string) error { return errMarked },
+		Finished: func(context.Context, sweep.Status) error { return errMarked },
 	}.Run(ctx, n)
 
 	must(s.Lock(ctx, marker+"-lock", nil))

@@ -155,7 +155,7 @@ func (c *call) readStored(s *Status, h node.Health) {
 		s.Unread.Upgrade = err != nil
 	}
 	if s.Shards > 0 && s.ShardsWithoutOwner == 0 {
-		s.Loops, err = c.loops()
+		s.Loops, err = c.loopsForStatus()
 		s.Unread.Loops = err != nil
 	}
 }

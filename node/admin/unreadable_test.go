@@ -18,7 +18,7 @@ import (
 // readingPages has an address for each page that reads from shards.
 func readingPages() []string {
 	return strings.Fields(`locks jobs tasks task-set?set=s task?set=s&key=k pools entities entity-keys?kind=a entity?kind=a&key=k
-		cron schedule?name=n services keys record?key=k locate?key=k why?key=k`)
+		loops loop?name=n cron schedule?name=n services keys record?key=k locate?key=k why?key=k`)
 }
 
 // During an outage, every page answers within seconds, begins with the cause and the next step, and does not

@@ -10,31 +10,15 @@ import (
 )
 
 func (a *app) cronCommand() *cobra.Command {
-	// change returns a command that changes one schedule. An empty warning needs no confirmation.
-	change := func(verb, short, warning, done string, f func(*admin.Client, context.Context, string) error) *cobra.Command {
-		return a.remote(&cobra.Command{
-			Use: verb + " NAME", Short: short, Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeFirst(scheduleNames),
-		}, func(r *run) error {
-			if warning != "" {
-				if err := r.confirm(warning, r.arg(0)); err != nil {
-					return err
-				}
-			}
-			if err := r.do(func(ctx context.Context) error { return f(r.client, ctx, r.arg(0)) }); err != nil {
-				return err
-			}
-			return r.done(done, r.arg(0))
-		})
-	}
+	changes := a.changeCommands(scheduleNames,
+		change{"pause", "Stop a schedule from starting runs", "", "Paused %v.", (*admin.Client).PauseSchedule},
+		change{"resume", "End a pause, and catch up", "", "Resumed %v.", (*admin.Client).ResumeSchedule},
+		change{"trigger", "Retry a failed run now, or add an extra run",
+			"%v runs now. Unless its last attempt failed, this is an extra run.", "Triggered %v.", (*admin.Client).TriggerSchedule},
+		change{"delete", "Delete a retired schedule",
+			"%v is deleted. If a node runs it again, it repeats all due times since its start.", "Deleted %v.", (*admin.Client).DeleteSchedule})
 	return group("cron", "List and control schedules",
-		a.cronListCommand(), a.cronHistoryCommand(),
-		change("pause", "Stop a schedule from starting runs", "", "Paused %v.", (*admin.Client).PauseSchedule),
-		change("resume", "End a pause, and catch up", "", "Resumed %v.", (*admin.Client).ResumeSchedule),
-		change("trigger", "Retry a failed run now, or add an extra run",
-			"%v runs now. Unless its last attempt failed, this is an extra run.", "Triggered %v.", (*admin.Client).TriggerSchedule),
-		change("delete", "Delete a retired schedule",
-			"%v is deleted. If a node runs it again, it repeats all due times since its start.", "Deleted %v.", (*admin.Client).DeleteSchedule),
-		a.cronCompleteCommand(), a.cronExplainCommand())
+		append(changes, a.cronListCommand(), a.cronHistoryCommand(), a.cronCompleteCommand(), a.cronExplainCommand())...)
 }
 
 func (a *app) cronListCommand() *cobra.Command {

@@ -55,6 +55,6 @@ func (s *stream) jobHoldOf(status admin.Status) {
 
 func (s *stream) jobHold(held bool) {
 	if held {
-		s.line(`Jobs are held after a restore or a recovery: no job or schedule runs until you run "jobs resume".`)
+		s.line(`Jobs are held after a restore or a recovery: no job, schedule or scheduled loop runs until you run "jobs resume".`)
 	}
 }

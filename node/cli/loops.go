@@ -1,14 +1,92 @@
 package cli
 
-import "github.com/oarlock/oarlock/node/admin"
+import (
+	"context"
 
-// loop prints whether a loop's latest round has finished.
+	"github.com/spf13/cobra"
+
+	"github.com/oarlock/oarlock/node/admin"
+)
+
+func (a *app) loopsCommand() *cobra.Command {
+	changes := a.changeCommands(loopNames,
+		change{"pause", "Stop a loop from starting calls", "", "Paused %v.", (*admin.Client).PauseLoop},
+		change{"resume", "End a pause, and catch up", "", "Resumed %v.", (*admin.Client).ResumeLoop},
+		change{"trigger", "Repeat the latest round now, in a loop without a schedule",
+			"%v repeats its latest round now, also for the keys that have succeeded.", "Triggered %v.", (*admin.Client).TriggerLoop},
+		change{"delete", "Delete a loop that no process runs",
+			"%v is deleted, with its progress, its failing keys and its missed rounds.", "Deleted %v.", (*admin.Client).DeleteLoop})
+	return group("loops", "List and control loops", append(changes, a.listLoopsCommand(), a.showLoopCommand(), a.skipRoundsCommand())...)
+}
+
+func (a *app) listLoopsCommand() *cobra.Command {
+	return a.remote(&cobra.Command{Use: "list", Short: "List the loops"}, func(r *run) error {
+		all, err := ask(r, r.client.Loops)
+		if err != nil {
+			return err
+		}
+		return r.result(all, func() {
+			t := r.out.table("NAME RUNS STATE FINISHED NEXT LATE FAILING")
+			for _, l := range all {
+				late := ""
+				if l.Late > 0 {
+					late = span(l.Late.Duration())
+				}
+				t.row(l.Name, loopPeriod(l), loopState(l), date(l.Finished), date(l.Next), late, l.Failing)
+			}
+			r.end(t, "No loops.")
+		})
+	})
+}
+
+func (a *app) showLoopCommand() *cobra.Command {
+	return a.remote(&cobra.Command{
+		Use: "show NAME", Short: "Show a loop's progress, and its failing keys with their errors",
+		Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeFirst(loopNames),
+	}, func(r *run) error {
+		l, err := ask(r, func(ctx context.Context) (admin.LoopDetail, error) { return r.client.Loop(ctx, r.arg(0)) })
+		if err != nil {
+			return err
+		}
+		return r.result(l, func() {
+			r.out.loopProgress(l.Loop)
+			r.out.loopFailures(l)
+		})
+	})
+}
+
+func (a *app) skipRoundsCommand() *cobra.Command {
+	return a.remote(&cobra.Command{
+		Use: "skip NAME TIME", Short: "Skip a scheduled loop's unfinished rounds up to and including TIME",
+		Long: `Skip a scheduled loop's unfinished rounds up to and including TIME.
+A round in progress stops. Failing keys are still retried for the rounds that have listed them.`,
+		Example: "  oarlock loops skip invoices 2026-01-31T02:00:00Z",
+		Args:    cobra.ExactArgs(2), ValidArgsFunction: a.completeFirst(loopNames),
+	}, func(r *run) error {
+		name := r.arg(0)
+		through, err := parseTime(r.arg(1))
+		if err != nil {
+			return err
+		}
+		if err := r.confirm("The unfinished rounds of %v up to %v will not run. This cannot be undone.", name, date(through)); err != nil {
+			return err
+		}
+		if err := r.do(func(ctx context.Context) error { return r.client.SkipLoopRounds(ctx, name, through) }); err != nil {
+			return err
+		}
+		return r.done("Skipped the rounds of %v up to %v.", name, date(through))
+	})
+}
+
+// loop prints the line of the status that says whether a loop's latest round has finished.
 func (s *stream) loop(l admin.Loop) {
 	state := text("the round of %v has finished", date(l.Finished))
 	if l.Finished.IsZero() {
 		state = "no round has finished"
 	}
-	if l.Round.After(l.Finished) {
+	if obstacles := loopObstacles(l); len(obstacles) > 0 {
+		state += text("; %v", join(obstacles))
+	} else if isInRound(l) {
 		state += text("; the round of %v is running", date(l.Round))
 	}
 	if l.Late > 0 {
@@ -17,5 +95,98 @@ func (s *stream) loop(l admin.Loop) {
 	if l.Failing > 0 {
 		state += text("; %v failing", count(l.Failing, "key"))
 	}
-	s.line("Loop:     %v, every %v: %v", l.Name, l.Every.Duration(), state)
+	s.line("Loop:     %v, %v: %v", l.Name, loopPeriod(l), state)
+}
+
+func (s *stream) loopProgress(l admin.Loop) {
+	s.line("Loop:     %v, %v", l.Name, loopPeriod(l))
+	s.line("State:    %v", loopState(l))
+	if l.Late > 0 {
+		s.line("Late:     by %v", span(l.Late.Duration()))
+	}
+	if !l.Round.IsZero() {
+		s.line("Round:    %v; finished in %v of %v, with %v done", date(l.Round), l.PartsFinished, count(l.Parts, "part"), count(l.Done, "key"))
+	}
+	s.line("Finished: %v", finishedRound(l))
+	if !l.Next.IsZero() {
+		s.line("Next:     %v", date(l.Next))
+	}
+}
+
+func (s *stream) loopFailures(l admin.LoopDetail) {
+	if l.Error != "" {
+		s.line("Error:    %v", l.Error)
+	}
+	s.line("Failing:  %v", count(l.Failing, "key"))
+	if len(l.Failures) == 0 {
+		return
+	}
+	s.line("")
+	t := s.table("KEY ROUND ERROR")
+	for _, f := range l.Failures {
+		t.row(f.Key, date(f.Round), f.Error)
+	}
+	t.flush()
+	if more := l.Failing - len(l.Failures); more > 0 {
+		s.line("and %v more", more)
+	}
+}
+
+func finishedRound(l admin.Loop) safe {
+	if l.Finished.IsZero() {
+		return "no round"
+	}
+	round := text("the round of %v", date(l.Finished))
+	if !l.FinishedAt.IsZero() {
+		round += text(", at %v", date(l.FinishedAt))
+	}
+	if l.Took > 0 {
+		round += text("; it took %v", l.Took.Duration())
+	}
+	return round
+}
+
+func loopPeriod(l admin.Loop) safe {
+	switch {
+	case l.Schedule != "":
+		return show(l.Schedule)
+	case l.Scheduled:
+		return "on a schedule"
+	}
+	return text("every %v", l.Every.Duration())
+}
+
+func loopState(l admin.Loop) safe {
+	switch obstacles := loopObstacles(l); {
+	case len(obstacles) > 0:
+		return join(obstacles)
+	case isInRound(l):
+		return "running"
+	}
+	return "idle"
+}
+
+// loopObstacles returns all reasons why a loop starts no calls, because each has its own remedy.
+func loopObstacles(l admin.Loop) (reasons []string) {
+	if l.Unattended {
+		reasons = append(reasons, "no process runs it")
+	}
+	if l.Held {
+		reasons = append(reasons, "held")
+	}
+	if l.Paused {
+		reasons = append(reasons, "paused")
+	}
+	return reasons
+}
+
+// isInRound reports whether the latest round is unfinished. A triggered round may also be the last finished one,
+// and a node of release 0.10.0 reports no parts.
+func isInRound(l admin.Loop) bool {
+	return !l.Round.IsZero() && (l.PartsFinished < l.Parts || l.Round.After(l.Finished))
+}
+
+func loopNames(ctx context.Context, c *admin.Client, _ string) []string {
+	all, _ := c.Loops(ctx)
+	return namesOf(all, func(l admin.Loop) string { return l.Name })
 }

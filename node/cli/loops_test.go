@@ -1,12 +1,24 @@
 package cli
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/sweep"
 )
+
+// runLoop gives a loop three keys that succeed.
+func runLoop(ctx context.Context, n *node.Node, l sweep.Loop) {
+	l.Keys = func(context.Context) ([]string, error) { return []string{"acme", "globex", "initech"}, nil }
+	l.Do = func(context.Context, sweep.Part, string) error { return nil }
+	l.Run(ctx, n)
+}
 
 // The status says in one line whether a loop's round has finished.
 func TestStatus_Loops(t *testing.T) {
@@ -15,6 +27,7 @@ func TestStatus_Loops(t *testing.T) {
 		"the round of 2027-01-04T02:00:00Z has finished":                                     {Round: night, Finished: night},
 		"the round of 2027-01-04T02:00:00Z has finished; 2 keys failing":                     {Round: night, Finished: night, Failing: 2},
 		"no round has finished; the round of 2027-01-04T02:00:00Z is running; late by 1m30s": {Round: night, Late: 90},
+		"no round has finished; no process runs it, paused":                                  {Round: night, Unattended: true, Paused: true},
 	} {
 		l.Name = "nightly"
 		l.Every = 24 * 3600
@@ -23,5 +36,37 @@ func TestStatus_Loops(t *testing.T) {
 		if want := "Loop:     nightly, every 24h0m0s: " + want + "\n"; !strings.Contains(out.String(), want) {
 			t.Errorf("got %q, want the line %q", out.String(), want)
 		}
+	}
+}
+
+// The command show has the round's progress, the last finished round, and the failing keys with their errors.
+func TestLoops_Show(t *testing.T) {
+	night := time.Date(2027, 1, 4, 2, 0, 0, 0, time.UTC)
+	before := night.AddDate(0, 0, -1)
+	s := answering(t, map[string]any{"loop": admin.LoopDetail{
+		Loop: admin.Loop{
+			Name: "invoices", Scheduled: true, Schedule: "0 2 * * *", Next: night, Round: night, Parts: 16, PartsFinished: 9, Done: 2800,
+			Finished: before, FinishedAt: before.Add(5 * time.Minute), Took: 299, Late: 90, Failing: 3,
+		},
+		Failures: []admin.LoopFailure{{Key: "acme", Round: before, Error: "declined\nagain"}},
+		Error:    "no mail",
+	}})
+	s.Start()
+	const want = `Loop:     invoices, 0 2 * * *
+State:    running
+Late:     by 1m30s
+Round:    2027-01-04T02:00:00Z; finished in 9 of 16 parts, with 2800 keys done
+Finished: the round of 2027-01-03T02:00:00Z, at 2027-01-03T02:05:00Z; it took 4m59s
+Next:     2027-01-04T02:00:00Z
+Error:    no mail
+Failing:  3 keys
+
+KEY   ROUND                 ERROR
+acme  2027-01-03T02:00:00Z  "declined\nagain"
+and 2 more
+`
+	got, _ := execute(t, s.URL, "loops", "show", "invoices")
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
 	}
 }

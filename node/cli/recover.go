@@ -12,7 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 )
 
-const recoveryHoldReminder = `Jobs are held after a recovery: the recovered shards run no job, schedule or alarm until you run "jobs resume".`
+const recoveryHoldReminder = `Jobs are held after a recovery: the recovered shards run no job, schedule, scheduled loop or alarm until you run "jobs resume".`
 
 // recoverFlags are the flags of the recover command.
 type recoverFlags struct {

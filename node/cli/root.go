@@ -84,8 +84,8 @@ To try the commands, start a local cluster with the dev command.`
 	}
 	section("Cluster", a.statusCommand(), a.waitCommand(), a.probeCommand(), a.membersCommand(), a.shardsCommand(), a.planCommand(),
 		a.eventsCommand(), a.drainCommand(), a.undrainCommand(), a.removeCommand(), a.setReplicasCommand(), a.upgradeCommand(), a.verifyCommand())
-	section("Work", a.locksCommand(), a.leaderCommand(), affectedByHold(a.jobsCommand()), a.tasksCommand(), a.poolsCommand(), affectedByHold(a.entitiesCommand()),
-		affectedByHold(a.cronCommand()), a.servicesCommand(), a.whyCommand())
+	section("Work", a.locksCommand(), a.leaderCommand(), affectedByHold(a.jobsCommand()), a.tasksCommand(), affectedByHold(a.loopsCommand()),
+		a.poolsCommand(), affectedByHold(a.entitiesCommand()), affectedByHold(a.cronCommand()), a.servicesCommand(), a.whyCommand())
 	section("Scripts", a.lockCommand(), a.onceCommand())
 	section("Records", a.getCommand(), a.putCommand(), a.deleteCommand(), a.listCommand(), a.watchCommand())
 	section("Backups", a.backupCommand(), a.inspectCommand(), a.salvageCommand(), a.restoreCommand(), a.recoverCommand(),

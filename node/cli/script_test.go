@@ -30,6 +30,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/node/internal/wire"
+	"github.com/oarlock/oarlock/node/sweep"
 )
 
 const scriptTimeout = 2 * time.Minute
@@ -177,11 +178,13 @@ func (s *stage) serve(ts *testscript.TestScript, args []string) {
 			cron.Run(ctx, n, name, cron.Every(24*time.Hour), &cron.Options{Logger: slog.New(slog.DiscardHandler)},
 				func(context.Context, cron.Job) error { return errors.New("no \x1b[31mdatabase") })
 		},
-		"pool":       func() { demoPool(ctx, n) },
-		"entity":     func() { countOnce(ctx, n, name, args[2]) },
-		"sender":     func() { keepSending(ctx, n, name, args[2]) },
-		"fill-tasks": func() { fillTasks(ctx, n, name, args[2]) },
-		"run-tasks":  func() { runTasks(ctx, n, name, args[2]) },
+		"pool":           func() { demoPool(ctx, n) },
+		"entity":         func() { countOnce(ctx, n, name, args[2]) },
+		"sender":         func() { keepSending(ctx, n, name, args[2]) },
+		"fill-tasks":     func() { fillTasks(ctx, n, name, args[2]) },
+		"run-tasks":      func() { runTasks(ctx, n, name, args[2]) },
+		"loop":           func() { runLoop(ctx, n, sweep.Loop{Name: name, Every: 24 * time.Hour}) },
+		"scheduled-loop": func() { runLoop(ctx, n, sweep.Loop{Name: name, Schedule: cron.Every(24 * time.Hour)}) },
 		"service": func() {
 			discovery.Register(ctx, n, discovery.Service{Name: name, Addr: n.Addr(), Tags: map[string]string{"v": "\x1b[2J"}}, nil)
 		},

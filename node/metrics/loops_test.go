@@ -3,10 +3,12 @@ package metrics
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 	"github.com/oarlock/oarlock/node/sweep"
@@ -44,5 +46,49 @@ func TestCollector_Loops(t *testing.T) {
 		got := scrape()
 		got.want(t, series{"loop_finished_round_timestamp_seconds{billing}": finished, "work_failing{listing,billing}": 1})
 		got.between(t, "loop_late_seconds{billing}", 30, 31)
+	})
+}
+
+// A loop with a schedule is late if its round outlasts the next due time, but not during a pause. The schedule behind
+// the loop is not counted as one of cron's, and a pause is neither a failure nor a long run.
+func TestCollector_ScheduledLoop(t *testing.T) {
+	harness.Run(t, 1, &nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		n, ctx := c.Node(0), t.Context()
+		scrape := collect(t, n)
+		var down atomic.Bool
+		l := sweep.Loop{Name: "billing", Schedule: cron.Every(time.Minute)}
+		l.Keys = func(context.Context) ([]string, error) {
+			if down.Load() {
+				return nil, errors.New("the database is down")
+			}
+			return []string{"a"}, nil
+		}
+		l.Do = func(context.Context, sweep.Part, string) error { return nil }
+		round := time.Now().Truncate(time.Minute).Add(time.Minute)
+		go l.Run(ctx, n) // Stops with the test.
+		time.Sleep(time.Until(round.Add(15 * time.Second)))
+		finished := float64(round.Unix())
+		scrape().want(t, series{"loop_finished_round_timestamp_seconds{billing}": finished, "loop_late_seconds{billing}": 0})
+
+		down.Store(true)
+		time.Sleep(time.Until(round.Add(150 * time.Second)))
+		got := scrape()
+		got.between(t, "loop_late_seconds{billing}", 29, 31)
+		got.want(t, series{"cron_schedules{running}": 0, "cron_schedules{waiting}": 0, "cron_overdue_seconds{running}": 0})
+
+		if err := sweep.Pause(ctx, n, l.Name); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * time.Minute)
+		got = scrape()
+		got.want(t, series{
+			"loop_finished_round_timestamp_seconds{billing}": finished, "loop_late_seconds{billing}": 0,
+			"cron_overdue_seconds{waiting}": 0, "oldest_run_age_seconds": 0,
+		})
+		for name, value := range got {
+			if strings.HasPrefix(name, "work_failing") && value != 0 {
+				t.Errorf("got %s = %v during a pause, want 0", name, value)
+			}
+		}
 	})
 }

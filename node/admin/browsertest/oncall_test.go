@@ -175,10 +175,10 @@ func (s *shift) readUnreadable() {
 }
 
 func (s *shift) openLists() {
-	for _, page := range []string{"locks", "keys", "cron"} {
+	for _, page := range []string{"locks", "keys", "cron", "loops", "loop?name=reminders"} {
 		s.open(s.pages + page)
 		s.await("the cause and the next step come first", "/^All shards have stopped.*Cause: Nodes.*Next step: Start/s.test(document.querySelector('main').innerText)")
-		s.wantNoText("interrupted", "has no owner")
-		s.screenshot(page + "-in-outage")
+		s.wantNoText("interrupted", "has no owner", "There are no", "No process runs")
+		s.screenshot(strings.TrimSuffix(page, "?name=reminders") + "-in-outage")
 	}
 }

@@ -71,7 +71,7 @@ func TestGolden_JSONFields(t *testing.T) {
 		admin.Shard{}, admin.Status{}, admin.Written{}, node.BackupInfo{}, node.RestoreReport{},
 		admin.Entity{}, admin.EntityKind{}, admin.EntityMessage{}, admin.ScheduleRun{}, admin.UnhealthyInstances{},
 		admin.EntityBacklog{}, admin.Task{}, admin.TaskSet{}, node.RecoveryPlan{}, admin.KeyHistory{},
-		node.VerifyProgress{}, node.VerifyReport{}, admin.Page[admin.Record]{},
+		node.VerifyProgress{}, node.VerifyReport{}, admin.Page[admin.Record]{}, admin.LoopDetail{},
 	} {
 		facts = append(facts, typeFacts(fmt.Sprintf("%T", object), reflect.TypeOf(object))...)
 	}
