@@ -83,7 +83,7 @@ func TestCollector_ScheduledLoop(t *testing.T) {
 		got = scrape()
 		got.want(t, series{
 			"loop_finished_round_timestamp_seconds{billing}": finished, "loop_late_seconds{billing}": 0,
-			"cron_overdue_seconds{waiting}": 0, "oldest_run_age_seconds": 0,
+			"cron_overdue_seconds{waiting}": 0, "oldest_run_age_seconds{}": 0,
 		})
 		for name, value := range got {
 			if strings.HasPrefix(name, "work_failing") && value != 0 {

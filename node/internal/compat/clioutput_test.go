@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -22,9 +23,11 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/cli"
+	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/entity"
 	"github.com/oarlock/oarlock/node/internal/compat/worker/bank"
 	"github.com/oarlock/oarlock/node/nodetest"
+	"github.com/oarlock/oarlock/node/sweep"
 )
 
 // The commands keep their exit codes, and the fields and types of their --json output.
@@ -63,6 +66,22 @@ func TestGolden_CommandOutput(t *testing.T) {
 	wantFacts(t, "output.txt", s.facts)
 }
 
+// operateLoops runs the commands against a loop with a failing key, and a loop with a schedule.
+func (s *shell) operateLoops(t *testing.T, n *node.Node) {
+	ctx, stop := context.WithCancel(t.Context())
+	for _, l := range []sweep.Loop{{Name: "hourly", Every: time.Hour}, {Name: "invoices", Schedule: cron.Every(time.Hour)}} {
+		l.Keys = func(context.Context) ([]string, error) { return []string{"acme"}, nil }
+		l.Do = func(context.Context, sweep.Part, string) error { return errors.New("declined") }
+		go l.Run(ctx, n) // Stops with ctx.
+	}
+	time.Sleep(time.Minute) // until the key is reported
+	s.run(t, "healthy", "loops list", "loops show hourly", "loops show absent", "loops trigger hourly --yes",
+		"loops pause invoices", "loops skip invoices 1999-12-31T00:00:00Z --yes", "loops resume invoices")
+	stop()
+	time.Sleep(15 * time.Second)
+	s.run(t, "healthy", "loops delete hourly --yes", "loops delete invoices --yes")
+}
+
 // operateCluster runs the commands against a cluster that is healthy, loses its nodes, and is recovered.
 func (s *shell) operateCluster(t *testing.T) {
 	c := nodetest.New(t, 4, &nodetest.Options{Config: func(_ int, c *node.Config) { c.Release = "v1" }})
@@ -87,6 +106,7 @@ func (s *shell) operateCluster(t *testing.T) {
 		"cron list", "cron pause billing", "cron resume billing", "cron complete billing 1999-12-31T00:00:00Z --yes",
 		"cron trigger billing --yes", "drain node-3 --yes", "remove node-3 --force")
 	s.run(t, "verified", "status")
+	s.operateLoops(t, c.Node(0))
 	c.Shutdown(3)
 	s.run(t, "drained", "remove node-3 --force --yes")
 	c.Kill(2)
