@@ -3,6 +3,7 @@
 package admin_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -68,9 +69,9 @@ func TestClient_Loop(t *testing.T) {
 	harness.Run(t, 2, &nodetest.Options{Shards: 1, NoReplicas: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		s, ctx := serve(t, c.Node(1), tokens()), t.Context()
 		var log roundLog
-		l := log.loop("hourly")
-		l.Every = time.Hour
-		first := time.Now().Truncate(time.Hour).UTC()
+		l := log.loop("sync")
+		l.Every = 2 * time.Minute
+		first := time.Now().Truncate(l.Every).UTC()
 		running, stop := context.WithCancel(ctx)
 		defer stop()
 		go l.Run(running, c.Node(0)) // Stops with running.
@@ -78,7 +79,7 @@ func TestClient_Loop(t *testing.T) {
 
 		got := must(s.Loop(ctx, l.Name))
 		want := admin.Loop{
-			Name: l.Name, Every: 3600, Next: first.Add(time.Hour), Round: first, Parts: 1, PartsFinished: 1, Done: 1,
+			Name: l.Name, Every: 120, Next: first.Add(l.Every), Round: first, Parts: 1, PartsFinished: 1, Done: 1,
 			Finished: first, FinishedAt: got.FinishedAt, Took: got.Took,
 		}
 		if diff := cmp.Diff([]admin.Loop{want, want}, append(must(s.Loops(ctx)), got.Loop)); diff != "" {
@@ -90,28 +91,28 @@ func TestClient_Loop(t *testing.T) {
 		harness.WantErr(t, "skip without a schedule", s.SkipLoopRounds(ctx, l.Name, first), node.ErrInvalid)
 		harness.WantErr(t, "delete while it runs", s.DeleteLoop(ctx, l.Name), node.ErrHeld)
 
-		s.press("loop?name=hourly", "trigger-loop")
+		s.press("loop?name=sync", "trigger-loop")
 		time.Sleep(20 * time.Second)
 		log.want(t, "after a trigger", first, first)
 
 		check(s.PauseLoop(ctx, l.Name))
 		harness.WantErr(t, "trigger while paused", s.TriggerLoop(ctx, l.Name), node.ErrConflict)
-		time.Sleep(time.Until(first.Add(63 * time.Minute)))
+		time.Sleep(time.Until(first.Add(l.Every + 90*time.Second)))
 		log.want(t, "during a pause", first, first)
 		if got := must(s.Status(ctx)).Loops[0]; !got.Paused || got.Late != 0 {
 			t.Errorf("got %+v, want a paused loop that is not late", got)
 		}
 		check(s.ResumeLoop(ctx, l.Name))
 		time.Sleep(20 * time.Second)
-		log.want(t, "after the pause", first, first, first.Add(time.Hour))
+		log.want(t, "after the pause", first, first, first.Add(l.Every))
 
 		stop()
 		time.Sleep(15 * time.Second)
 		s.wantOverview([]string{"no process runs it"}, nil)
-		if page := s.press("loop?name=hourly", "delete-loop"); !strings.Contains(page, "There are no loops") {
+		if page := s.press("loop?name=sync", "delete-loop"); !strings.Contains(page, "There are no loops") {
 			t.Errorf("got %s, want an empty list", page)
 		}
-		s.wantOverview(nil, []string{"hourly"})
+		s.wantOverview(nil, []string{"<h2>Loops"})
 	})
 }
 
@@ -153,6 +154,9 @@ func TestClient_ScheduledLoop(t *testing.T) {
 		harness.WantErr(t, "skip the future", s.SkipLoopRounds(ctx, l.Name, time.Now().Add(time.Hour)), node.ErrInvalid)
 		s.press("loop?name=invoices", "skip-loop-rounds")
 		check(s.SkipLoopRounds(ctx, l.Name, first.Add(time.Minute)))
+		if got := must(s.Loop(ctx, l.Name)); got.InRound() || !got.Next.Equal(first.Add(2*time.Minute)) {
+			t.Errorf("got %+v, want a loop that has yet to begin its third round", got)
+		}
 		s.press("loop?name=invoices", "resume-loop")
 		harness.WantErr(t, "trigger with a schedule", s.TriggerLoop(ctx, l.Name), node.ErrInvalid)
 		time.Sleep(45 * time.Second)
@@ -161,6 +165,56 @@ func TestClient_ScheduledLoop(t *testing.T) {
 		mailDown.Store(true)
 		time.Sleep(45 * time.Second)
 		s.want("GET ui/loop?name=invoices", "", 200, "no &lt;mail&gt; server")
+		s.wantOverview([]string{" running</span>"}, []string{">finished<"})
+	})
+}
+
+// After a restore, the page says that a loop is held, and skips a round that ran after the backup.
+func TestDashboard_HeldLoop(t *testing.T) {
+	harness.Run(t, 1, &nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		ctx := t.Context()
+		var log roundLog
+		l := log.loop("invoices")
+		l.Schedule = cron.Every(time.Minute)
+		first := time.Now().Truncate(time.Minute).Add(time.Minute)
+		go l.Run(ctx, c.Node(0)) // Stops with the node.
+		time.Sleep(5 * time.Second)
+		var backup bytes.Buffer
+		must(c.Node(0).Backup(ctx, &backup, nil))
+		time.Sleep(time.Until(first.Add(20 * time.Second)))
+		c.Kill(0)
+		c.Restore(0, bytes.NewReader(backup.Bytes()))
+		c.Restart(0)
+		go l.Run(ctx, c.Node(0)) // Stops with the test.
+		time.Sleep(time.Until(first.Add(70 * time.Second)))
+
+		s := serve(t, c.Node(0), tokens())
+		s.want("GET ui/loop?name=invoices", "", 200, ">held<")
+		if jobs := must(s.HeldJobs(ctx)); len(jobs) > 0 {
+			t.Errorf("got the held jobs %+v, want none for the loop's schedule", jobs)
+		}
+		s.press("loop?name=invoices", "skip-loop-rounds")
+		check(s.ResumeJobs(ctx))
+		time.Sleep(20 * time.Second)
+		log.want(t, "after the restore", first, first.Add(time.Minute))
+	})
+}
+
+// Without a quorum, each route names that cause. No route calls the loop unknown, or the list empty.
+func TestClient_LoopWithoutQuorum(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		s, ctx := serve(t, c.Node(0), tokens()), t.Context()
+		c.Kill(1)
+		c.Kill(2)
+		time.Sleep(20 * time.Second)
+		_, listErr := s.Loops(ctx)
+		_, getErr := s.Loop(ctx, "a")
+		for i, err := range []error{
+			listErr, getErr, s.PauseLoop(ctx, "a"), s.TriggerLoop(ctx, "a"), s.DeleteLoop(ctx, "a"), s.SkipLoopRounds(ctx, "a", time.Now()),
+		} {
+			t.Log(err)
+			harness.WantErr(t, fmt.Sprint("call ", i), err, node.ErrNoQuorum)
+		}
 	})
 }
 

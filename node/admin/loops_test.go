@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
@@ -28,9 +29,10 @@ func TestStatus_Loops(t *testing.T) {
 			return nil
 		}
 		go l.Run(t.Context(), c.Node(0)) // Stops with the test.
+		withoutTiming := cmpopts.IgnoreFields(admin.Loop{}, "FinishedAt", "Took")
 		wantLoop := func(want admin.Loop, text string) {
 			t.Helper()
-			if diff := cmp.Diff([]admin.Loop{want}, must(s.Status(t.Context())).Loops); diff != "" {
+			if diff := cmp.Diff([]admin.Loop{want}, must(s.Status(t.Context())).Loops, withoutTiming); diff != "" {
 				t.Error(diff)
 			}
 			if body := s.want("GET ui/overview", "", 200, text).body; strings.Contains(body, "<x-bad") {
@@ -38,10 +40,14 @@ func TestStatus_Loops(t *testing.T) {
 			}
 		}
 		want := admin.Loop{Name: l.Name, Every: 24 * 3600, Round: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)}
+		want.Next = want.Round.Add(l.Every)
+		want.Parts = 1
+		want.Done = 1
 		time.Sleep(15 * time.Second)
 		wantLoop(want, "round of 2000-01-01 00:00:00 running")
 		time.Sleep(30 * time.Second)
 		want.Finished = want.Round
+		want.PartsFinished = 1
 		want.Failing = 1
 		wantLoop(want, "1 key failing")
 	})

@@ -86,7 +86,7 @@ func (s *stream) loop(l admin.Loop) {
 	}
 	if obstacles := loopObstacles(l); len(obstacles) > 0 {
 		state += text("; %v", join(obstacles))
-	} else if isInRound(l) {
+	} else if l.InRound() {
 		state += text("; the round of %v is running", date(l.Round))
 	}
 	if l.Late > 0 {
@@ -160,7 +160,7 @@ func loopState(l admin.Loop) safe {
 	switch obstacles := loopObstacles(l); {
 	case len(obstacles) > 0:
 		return join(obstacles)
-	case isInRound(l):
+	case l.InRound():
 		return "running"
 	}
 	return "idle"
@@ -178,12 +178,6 @@ func loopObstacles(l admin.Loop) (reasons []string) {
 		reasons = append(reasons, "paused")
 	}
 	return reasons
-}
-
-// isInRound reports whether the latest round is unfinished. A triggered round may also be the last finished one,
-// and a node of release 0.10.0 reports no parts.
-func isInRound(l admin.Loop) bool {
-	return !l.Round.IsZero() && (l.PartsFinished < l.Parts || l.Round.After(l.Finished))
 }
 
 func loopNames(ctx context.Context, c *admin.Client, _ string) []string {
