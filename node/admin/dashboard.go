@@ -42,7 +42,7 @@ func pages() []page {
 		{"task-set", "Task set", "tasks", PermRead, pageParams + "set failing", answer((*call).tasks)},
 		{"task", "Task", "tasks", PermRead, "set key", answer((*call).taskView)},
 		{"loops", "Loops", "", PermRead, "", answer((*call).loops)},
-		{"loop", "Loop", "loops", PermRead, "name", answer((*call).loop)},
+		{"loop", "Loop", "loops", PermRead, "name", answer((*call).loopView)},
 		{"pools", "Pools", "", PermRead, "", answer((*call).pools)},
 		{"entities", "Entities", "", PermRead, "", answer((*call).entityKinds)},
 		{"entity-keys", "Entities", "entities", PermRead, pageParams + "kind", answer((*call).entityKeys)},

@@ -130,7 +130,9 @@ func TestClient_ScheduledLoop(t *testing.T) {
 			}
 			return nil
 		}
-		go l.Run(ctx, c.Node(0)) // Stops with the test.
+		running, stop := context.WithCancel(ctx)
+		defer stop()
+		go l.Run(running, c.Node(0)) // Stops with running.
 		time.Sleep(time.Second)
 		check(s.PauseLoop(ctx, l.Name))
 		first := must(s.Loop(ctx, l.Name)).Next
@@ -154,8 +156,8 @@ func TestClient_ScheduledLoop(t *testing.T) {
 		harness.WantErr(t, "skip the future", s.SkipLoopRounds(ctx, l.Name, time.Now().Add(time.Hour)), node.ErrInvalid)
 		s.press("loop?name=invoices", "skip-loop-rounds")
 		check(s.SkipLoopRounds(ctx, l.Name, first.Add(time.Minute)))
-		if got := must(s.Loop(ctx, l.Name)); got.InRound() || !got.Next.Equal(first.Add(2*time.Minute)) {
-			t.Errorf("got %+v, want a loop that has yet to begin its third round", got)
+		if got := must(s.Loop(ctx, l.Name)); got.InRound() || !got.Next.IsZero() || !got.Skipped.Equal(first.Add(time.Minute)) {
+			t.Errorf("got %+v, want a loop that has skipped two rounds", got)
 		}
 		s.press("loop?name=invoices", "resume-loop")
 		harness.WantErr(t, "trigger with a schedule", s.TriggerLoop(ctx, l.Name), node.ErrInvalid)
@@ -166,6 +168,19 @@ func TestClient_ScheduledLoop(t *testing.T) {
 		time.Sleep(45 * time.Second)
 		s.want("GET ui/loop?name=invoices", "", 200, "no &lt;mail&gt; server")
 		s.wantOverview([]string{" running</span>"}, []string{">finished<"})
+
+		stop()
+		time.Sleep(3 * time.Minute)
+		page := s.want("GET ui/loop?name=invoices", "", 200, "Skip all due rounds").body
+		_, rest, _ := strings.Cut(page, "Skip oldest round")
+		s.want("POST ui/"+attribute(rest, "href", "skip-loop-rounds"), "", 303, "")
+		if page := s.want("GET ui/loop?name=invoices", "", 200, "all rounds up to").body; strings.Contains(page, "no &lt;mail") {
+			t.Errorf("got %s, want no error of a skipped round", page)
+		}
+		mailDown.Store(false)
+		go l.Run(ctx, c.Node(0)) // Stops with the test.
+		time.Sleep(time.Minute)
+		log.want(t, "after skipping all", first.Add(2*time.Minute), first.Add(3*time.Minute), first.Add(4*time.Minute), first.Add(8*time.Minute))
 	})
 }
 
@@ -212,7 +227,6 @@ func TestClient_LoopWithoutQuorum(t *testing.T) {
 		for i, err := range []error{
 			listErr, getErr, s.PauseLoop(ctx, "a"), s.TriggerLoop(ctx, "a"), s.DeleteLoop(ctx, "a"), s.SkipLoopRounds(ctx, "a", time.Now()),
 		} {
-			t.Log(err)
 			harness.WantErr(t, fmt.Sprint("call ", i), err, node.ErrNoQuorum)
 		}
 	})

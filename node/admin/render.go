@@ -153,7 +153,6 @@ func parseTemplates() map[string]*template.Template {
 		"link": link, "count": count, "number": number, "ranges": Ranges, "shards": describeShards,
 		"age": age, "utc": utc, "join": strings.Join, "owned": ownedUserShards, "delayCause": base.DescribeDelayCause,
 		"printable":    Printable,
-		"passed":       func(t time.Time) bool { return !t.IsZero() && t.Before(time.Now()) },
 		"lacksHolders": func(s TaskSet) bool { return s.Held+s.Paused < s.Tasks },
 		"ofCron":       func(job Text) bool { return strings.HasPrefix(string(job), cronPrefix) },
 	}).ParseFS(files, "ui/layout.html", "ui/parts.html"))

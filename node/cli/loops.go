@@ -111,6 +111,9 @@ func (s *stream) loopProgress(l admin.Loop) {
 	if !l.Next.IsZero() {
 		s.line("Next:     %v", date(l.Next))
 	}
+	if !l.Skipped.IsZero() {
+		s.line("Skipped:  all rounds up to %v", date(l.Skipped))
+	}
 }
 
 func (s *stream) loopFailures(l admin.LoopDetail) {
