@@ -24,6 +24,7 @@ func TestCode(t *testing.T) {
 	if !slices.ContainsFunc(pages["README.md"].blocks, func(b block) bool { return b.language == "go" }) {
 		t.Fatal("found no Go code in README.md")
 	}
+	delete(pages, "docs/sharding.md") // Its code needs pgx, so the tests of examples/outbox compile and run it.
 	for _, dir := range []string{"node", "node/task"} {
 		pages[dir] = packageComment(t, dir)
 	}

@@ -32,7 +32,7 @@ func TestMixed_Tutorial(t *testing.T) {
 		t.Fatalf("the tutorial runs no test:\n%s", script)
 	}
 	got := runInModule(t, "billing", withFreePorts(t, script))
-	varying := regexp.MustCompile(`\d{4}-\d\d-\d\d|\d+\.\d+s`) // dates and durations
+	varying := regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:]{8}Z|\d+\.\d+s`) // dates and durations
 	if diff := cmp.Diff(varying.ReplaceAllString(want, "*"), varying.ReplaceAllString(got, "*")); diff != "" {
 		t.Errorf("output (-want +got):\n%s", diff)
 	}

@@ -10,12 +10,12 @@ import (
 
 // runDemo runs the demo and exits, unless this process is to run the service.
 func runDemo() {
-	p := demo.New(1, time.Minute)
-	blows := p.Flags.Int("blows", 4, "how often the demo kills or pauses the process that is billing")
+	p := demo.New(6, 2*time.Minute)
+	blows := p.Flags.Int("blows", 4, "how often the demo kills or pauses a process that is billing")
 	p.Run(func(c *demo.Cluster) { script(c, *blows) })
 }
 
-// script is the demo: the process that is billing is killed and paused in turn.
+// script is the demo: a process that is billing is killed and paused in turn.
 func script(c *demo.Cluster, blows int) {
 	c.Start("app-1", "app-2", "app-3")
 	c.Next("billed night")

@@ -7,15 +7,11 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"slices"
 	"strconv"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -128,74 +124,4 @@ func TestLoop_Processes(t *testing.T) {
 		t.Errorf("got %d rows with more than one effect, want none", got)
 	}
 	t.Logf("the crash has repeated %d calls for %d rows", db.number("SELECT count(*) FROM repeats"), rows)
-}
-
-// BenchmarkLoop_AgainstPool reports the rows a second of a loop, relative to 16 goroutines that a single reader
-// feeds. Each iteration is one round of each. Run it with -benchtime 7x.
-func BenchmarkLoop_AgainstPool(b *testing.B) {
-	const rows, concurrency = 100_000, 16
-	ctx, server := b.Context(), newDatabase(b)
-	db, err := pgxpool.New(ctx, server.dsn+" pool_max_conns=17")
-	must(b, err)
-	defer db.Close()
-	n, err := node.Open(ctx, node.Config{Name: "bench", Dir: b.TempDir(), Bind: "127.0.0.1:0", Bootstrap: 1, Shards: accountShards, Logger: hclog.NewNullLogger()})
-	must(b, err)
-	defer n.Close()
-	must(b, n.Ready(ctx))
-
-	byHand := func() {
-		ids := make(chan string, 1000)
-		round := time.Now()
-		var workers sync.WaitGroup
-		for range concurrency {
-			workers.Go(func() { // Stops with ids.
-				for id := range ids {
-					if _, err := db.Exec(ctx, addDay, id, round); err != nil {
-						b.Error(err)
-					}
-				}
-			})
-		}
-		for after, page := "0", []string{""}; len(page) > 0; {
-			page, err = listAccounts(ctx, db, "SELECT id FROM accounts WHERE id > $1 ORDER BY id LIMIT 1000", after)
-			must(b, err)
-			for _, after = range page {
-				ids <- after
-			}
-		}
-		close(ids)
-		workers.Wait()
-	}
-	var ratios []float64
-	byLoop := func() {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		var done atomic.Int64
-		l := accountsLoop(fmt.Sprint("round-", len(ratios)), db)
-		l.Do = func(ctx context.Context, p sweep.Part, id string) error {
-			_, err := db.Exec(ctx, addDay, id, p.Round())
-			if err == nil && done.Add(1) == rows {
-				cancel()
-			}
-			return err
-		}
-		l.Run(ctx, n)
-	}
-	rate := func(round func()) float64 {
-		fillAccounts(b, server, rows)
-		began := time.Now()
-		round()
-		took := time.Since(began)
-		if got := server.number("SELECT count(*) FROM accounts WHERE days = 1"); got != rows {
-			b.Fatalf("got %d updated rows, want %d", got, rows)
-		}
-		return rows / took.Seconds()
-	}
-	for b.Loop() {
-		hand, loop := rate(byHand), rate(byLoop)
-		b.Logf("by hand %.0f, loop %.0f rows a second", hand, loop)
-		ratios = append(ratios, loop/hand)
-	}
-	slices.Sort(ratios)
-	b.ReportMetric(ratios[len(ratios)/2], "loop/hand")
 }

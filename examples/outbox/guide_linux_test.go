@@ -3,6 +3,7 @@
 package main
 
 import (
+	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
@@ -55,26 +56,32 @@ func TestGuide(t *testing.T) {
 	must(t, p.stop(syscall.SIGTERM))
 }
 
-func readGuide(t *testing.T, name string) string {
+func readGuide(t testing.TB, name string) string {
 	page, err := os.ReadFile("../../docs/" + name)
 	must(t, err)
 	return string(page)
 }
 
 // blocks returns the code of all blocks of a page that are in the language.
-func blocks(page, language string) string {
-	var code strings.Builder
+func blocks(page, language string) string { return strings.Join(eachBlock(page, language), "") }
+
+func eachBlock(page, language string) (code []string) {
 	for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(page, -1) {
-		code.WriteString(match[1])
+		code = append(code, match[1])
 	}
-	return code.String()
+	return code
 }
 
-// buildGuide builds a program of one file, and returns its path.
-func buildGuide(t *testing.T, source string) string {
+// buildGuide builds a program from the texts of its files, and returns its path.
+func buildGuide(t *testing.T, sources ...string) string {
 	program := filepath.Join(t.TempDir(), "billing")
-	must(t, os.WriteFile(program+".go", []byte(source), 0o600))
-	if out, err := exec.Command("go", "build", "-o", program, program+".go").CombinedOutput(); err != nil {
+	args := []string{"build", "-o", program}
+	for i, source := range sources {
+		file := fmt.Sprint(program, i, ".go")
+		must(t, os.WriteFile(file, []byte(source), 0o600))
+		args = append(args, file)
+	}
+	if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	return program

@@ -4,9 +4,10 @@ package main
 
 import (
 	"context"
-	"database/sql"
-	"errors"
 	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,25 +17,23 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	_ "github.com/jackc/pgx/v5/stdlib"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/sweep"
 )
 
-// shardingMain runs the samples of the guide to sharding, after it has added 200 customers.
-const shardingMain = `package main
-import ("context"; "database/sql"; "errors"; "fmt"; "os"; "time")
-import ("github.com/oarlock/oarlock/node"; "github.com/oarlock/oarlock/node/app"; "github.com/oarlock/oarlock/node/fence"; "github.com/oarlock/oarlock/node/sweep")
-import _ "github.com/jackc/pgx/v5/stdlib"
+// billingMain runs the guide's loop with Every, after it has added 200 customers.
+const billingMain = `package main
+import ("context"; "errors"; "fmt"; "os"; "github.com/jackc/pgx/v5/pgxpool"; "github.com/oarlock/oarlock/node/app")
 
 func main() {
 	app.Main(func(ctx context.Context, a *app.App) error {
-		db, err := sql.Open("pgx", os.Getenv("DATABASE"))
+		db, err := pgxpool.New(ctx, os.Getenv("DATABASE")+" pool_max_conns=16")
 		if err != nil {
 			return err
 		}
-		err = tokens.Setup(ctx, db)
 		for i := range 200 {
 			err = errors.Join(err, addCustomer(ctx, db, fmt.Sprint("customer-", i)))
 		}
@@ -44,10 +43,71 @@ func main() {
 }
 `
 
-// guideToLoops returns the part of the guide to sharding that is about loops.
-func guideToLoops(t *testing.T) string {
-	page, _, _ := strings.Cut(readGuide(t, "sharding.md"), "## Calling the owner")
-	return page
+const (
+	samplesHeader = `package main
+import ("context"; "errors"; "log/slog"; "os"; "sync"; "time"; "github.com/jackc/pgx/v5"; "github.com/jackc/pgx/v5/pgxpool")
+import ("github.com/oarlock/oarlock/node"; "github.com/oarlock/oarlock/node/call"; "github.com/oarlock/oarlock/node/cron")
+import ("github.com/oarlock/oarlock/node/limit"; "github.com/oarlock/oarlock/node/sweep")
+`
+	sampleTestHeader = `package main
+import ("os"; "testing"; "testing/synctest"; "time"; "github.com/jackc/pgx/v5/pgxpool"; "github.com/oarlock/oarlock/node/nodetest")
+`
+)
+
+// shardingSamples returns all Go code of the guide to sharding, as a source file and a test file. The variables
+// QUOTA and BATCHES of the environment switch on the statements that the guide adds to runInvoices.
+func shardingSamples(t *testing.T) (source, test string) {
+	var added string
+	for _, code := range eachBlock(readGuide(t, "sharding.md"), "go") {
+		switch {
+		case strings.HasPrefix(code, "func Test"):
+			test += code
+		case strings.HasPrefix(code, "quota, err :="):
+			added += `if os.Getenv("QUOTA") != "" {` + code + "}\n"
+		case strings.HasPrefix(code, "invoices.DoBatch ="):
+			added += `if os.Getenv("BATCHES") != "" { invoices.Do = nil;` + code + "}\n"
+		default:
+			source += code
+		}
+	}
+	return samplesHeader + replace(t, source, "return invoices.Run", added+"return invoices.Run"), sampleTestHeader + test
+}
+
+// replace replaces a part that the text must have exactly once.
+func replace(t *testing.T, text, old, replacement string) string {
+	t.Helper()
+	if got := strings.Count(text, old); got != 1 {
+		t.Fatalf("got %q %d times in the guide's code, want it once", old, got)
+	}
+	return strings.Replace(text, old, replacement, 1)
+}
+
+// The samples of the guide to sharding pass the guide's own test, and the tests in testdata, which add faults.
+func TestGuide_ShardingInVirtualTime(t *testing.T) {
+	t.Parallel()
+	source, test := shardingSamples(t)
+	faults, err := os.ReadFile("testdata/sharding_test.go")
+	must(t, err)
+	dir := t.TempDir()
+	args := []string{"test", "-c", "-o", filepath.Join(dir, "test")}
+	for name, text := range map[string]string{"guide.go": source, "guide_test.go": test, "faults_test.go": string(faults)} {
+		must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+		args = append(args, filepath.Join(dir, name))
+	}
+	if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
+		t.Fatalf("go test -c: %v\n%s", err, out)
+	}
+
+	db := newDatabase(t) // The code must compile even if this skips the test.
+	_, err = db.pool.Exec(t.Context(), blocks(readGuide(t, "sharding.md"), "sql"))
+	must(t, err)
+	cmd := exec.Command(filepath.Join(dir, "test"), "-test.v", "-test.timeout=8m")
+	cmd.Env = []string{"DATABASE=" + db.dsn + " pool_max_conns=16"}
+	out, err := cmd.CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "--- PASS: TestInvoices ") {
+		t.Fatalf("got %v, want the guide's test and all others to pass:\n%s", err, out)
+	}
+	t.Log(strings.Join(regexp.MustCompile("--- PASS.*").FindAllString(string(out), -1), "\n"))
 }
 
 // With the guide's Page, the loop of the guide to sharding bills each customer once in its first round, although
@@ -55,13 +115,14 @@ func guideToLoops(t *testing.T) string {
 func TestGuide_Sharding(t *testing.T) {
 	t.Parallel()
 	db := newDatabase(t)
-	page := guideToLoops(t)
+	page := readGuide(t, "sharding.md")
+	code, _ := shardingSamples(t)
 	// A round of a minute could begin again at any moment. A round of ten years does not.
-	code := strings.Replace(blocks(page, "go"), "Every: time.Minute", "Every: 87600 * time.Hour", 1)
+	code = replace(t, code, "Every: time.Minute", "Every: 87600 * time.Hour")
 	const paged = `billing.Keys = nil
 		billing.Page = func(ctx context.Context, p sweep.Part, after string) ([]string, error) { return pageCustomers(ctx, db, p, after) }
 		return billing.Run`
-	program := buildGuide(t, shardingMain+strings.Replace(code, "return billing.Run", paged, 1))
+	program := buildGuide(t, billingMain, replace(t, code, "return billing.Run", paged))
 	_, err := db.pool.Exec(t.Context(), blocks(page, "sql")+`
 		ALTER TABLE customers ALTER used SET DEFAULT 7, ADD writes int DEFAULT 0, ADD CHECK (name <> 'customer-0' OR billed = 0);
 		CREATE FUNCTION count_write() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.writes := OLD.writes + 1; RETURN NEW; END';
@@ -108,9 +169,7 @@ func TestGuide_ShardingQueries(t *testing.T) {
 		CREATE TABLE devices (id uuid PRIMARY KEY, shard int);
 		INSERT INTO devices SELECT md5(i::text)::uuid FROM generate_series(1, 300) i UNION VALUES (repeat('0', 32)::uuid), (repeat('f', 32)::uuid)`)
 	must(t, err)
-	db, err := sql.Open("pgx", server.dsn)
-	must(t, err)
-	defer db.Close()
+	db := server.pool
 	n, err := node.Open(ctx, node.Config{Name: "guide", Dir: t.TempDir(), Bind: "127.0.0.1:0", Bootstrap: 1, Shards: shards, Logger: hclog.NewNullLogger()})
 	must(t, err)
 	defer n.Close()
@@ -119,10 +178,10 @@ func TestGuide_ShardingQueries(t *testing.T) {
 		all, err := listKeys(ctx, db, "SELECT id FROM "+table)
 		must(t, err)
 		for _, key := range all {
-			_, err = db.ExecContext(ctx, "UPDATE "+table+" SET shard = $2 WHERE id::text = $1", key, node.ShardOf(key, shards))
+			_, err = db.Exec(ctx, "UPDATE "+table+" SET shard = $2 WHERE id::text = $1", key, node.ShardOf(key, shards))
 			must(t, err)
 		}
-		query := regexp.MustCompile("SELECT id FROM " + table + " .*").FindString(guideToLoops(t))
+		query := regexp.MustCompile("SELECT id FROM " + table + " .*").FindString(readGuide(t, "sharding.md"))
 		short := strings.Replace(query, "LIMIT 1000", "LIMIT 5", 1)
 		wantEachKeyOnce(t, n, table+"-selected", all, func(ctx context.Context, p sweep.Part, after string) ([]string, error) {
 			return listKeys(ctx, db, short, after, p.Index())
@@ -131,24 +190,16 @@ func TestGuide_ShardingQueries(t *testing.T) {
 			keys, err := listKeys(ctx, db, strings.Replace(short, "AND shard = $2", "", 1), after)
 			return slices.DeleteFunc(keys, func(key string) bool { return !p.Contains(key) }), err
 		})
-		_, err = db.ExecContext(ctx, "CREATE INDEX by_shard_"+table+" ON "+table+" (shard, id); ANALYZE")
+		_, err = db.Exec(ctx, "CREATE INDEX by_shard_"+table+" ON "+table+" (shard, id); ANALYZE")
 		must(t, err)
 		server.wantIndex(short, "by_shard_"+table)
 	}
 }
 
 // listKeys scans keys into strings, as the guide's function list does.
-func listKeys(ctx context.Context, db *sql.DB, query string, args ...any) (keys []string, _ error) {
-	rows, err := db.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		keys = append(keys, "")
-		err = errors.Join(err, rows.Scan(&keys[len(keys)-1]))
-	}
-	return keys, errors.Join(err, rows.Err())
+func listKeys(ctx context.Context, db *pgxpool.Pool, query string, args ...any) ([]string, error) {
+	rows, _ := db.Query(ctx, query, args...) // CollectRows returns the error.
+	return pgx.CollectRows(rows, pgx.RowTo[string])
 }
 
 // wantEachKeyOnce runs a loop until it has made as many calls as there are keys.
@@ -178,9 +229,9 @@ func wantEachKeyOnce(t *testing.T, n *node.Node, name string, want []string, pag
 func TestGuide_ShardingWithFewCustomers(t *testing.T) {
 	t.Parallel()
 	db := newDatabase(t)
-	page := guideToLoops(t)
-	program := buildGuide(t, strings.Replace(shardingMain, "range 200", "range 2", 1)+blocks(page, "go"))
-	_, err := db.pool.Exec(t.Context(), blocks(page, "sql")+"ALTER TABLE customers DROP billed")
+	code, _ := shardingSamples(t)
+	program := buildGuide(t, replace(t, billingMain, "range 200", "range 2"), code)
+	_, err := db.pool.Exec(t.Context(), blocks(readGuide(t, "sharding.md"), "sql")+"ALTER TABLE customers DROP billed")
 	must(t, err)
 
 	admin := freeAddress(t)

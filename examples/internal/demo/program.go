@@ -59,7 +59,7 @@ func (p *Program) Run(script func(*Cluster)) {
 // sharedFlags returns the flags that the demo passes on to all of its processes.
 func (p *Program) sharedFlags() (shared []string) {
 	p.Flags.Visit(func(f *flag.Flag) {
-		if !slices.Contains([]string{"process", "dir", "bind", "join", "http", "stateless", "first", "dates"}, f.Name) {
+		if !slices.Contains([]string{"process", "dir", "bind", "join", "http", "stateless"}, f.Name) {
 			shared = append(shared, fmt.Sprintf("-%s=%s", f.Name, f.Value))
 		}
 	})

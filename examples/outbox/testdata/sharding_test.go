@@ -1,0 +1,252 @@
+// These tests add faults to the samples of docs/sharding.md. TestGuide_ShardingInVirtualTime compiles and runs them.
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+	_ "time/tzdata"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/call"
+	"github.com/oarlock/oarlock/node/nodetest"
+	"github.com/oarlock/oarlock/node/sweep"
+)
+
+// A service is three nodes and their database.
+type service struct {
+	*nodetest.Cluster
+	t  *testing.T
+	db *pgxpool.Pool
+}
+
+// newService adds customers whose names are the numbers from 1. It leaves empty tables behind.
+func newService(t *testing.T, customers int) *service {
+	db, err := pgxpool.New(t.Context(), os.Getenv("DATABASE"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(db.Close)
+	s := &service{t: t, db: db}
+	s.exec("TRUNCATE customers, invoices")
+	t.Cleanup(func() { s.exec("TRUNCATE customers, invoices") })
+	s.exec("INSERT INTO customers SELECT i::text, '1999-12-01', 7 FROM generate_series(1, $1::int) i", customers)
+	s.Cluster = nodetest.New(t, 3, &nodetest.Options{Shards: 4})
+	return s
+}
+
+func (s *service) exec(statement string, args ...any) {
+	s.t.Helper()
+	if _, err := s.db.Exec(context.Background(), statement, args...); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *service) count(rows string, args ...any) (n int) {
+	s.t.Helper()
+	if err := s.db.QueryRow(s.t.Context(), "SELECT count(*) FROM "+rows, args...).Scan(&n); err != nil {
+		s.t.Fatal(err)
+	}
+	return n
+}
+
+// awaitCount queries only once in a virtual second, because each query takes real time.
+func (s *service) awaitCount(want int, rows string, args ...any) {
+	s.t.Helper()
+	s.Await(fmt.Sprint(want, " ", rows, args), func() bool {
+		time.Sleep(time.Second)
+		return s.count(rows, args...) == want
+	})
+}
+
+// awaitFailure waits until the loop reports this key, and no other, as failing.
+func (s *service) awaitFailure(loop, key string) {
+	s.t.Helper()
+	s.Await("the report of the key "+key, func() bool {
+		time.Sleep(time.Second)
+		status, err := sweep.Get(s.t.Context(), s.Node(1), loop)
+		return err == nil && len(status.Failures) == 1 && status.Failures[0].Key == key
+	})
+}
+
+func (s *service) startInvoices(zone *time.Location) {
+	for _, n := range s.Nodes() {
+		go runInvoices(s.t.Context(), n, s.db, zone)
+	}
+}
+
+// Each customer gets each night since it joined, despite a bad row, a crash, and two nights without a process. The
+// last night has no 02:00 in Berlin.
+func TestNights(t *testing.T) {
+	berlin, err := time.LoadLocation("Europe/Berlin")
+	if err != nil {
+		t.Fatal(err)
+	}
+	at := func(day, hour int) time.Time { return time.Date(2000, 3, day, hour, 0, 0, 0, berlin) }
+	for name, batches := range map[string]string{"Do": "", "DoBatch": "1"} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv("BATCHES", batches)
+			synctest.Test(t, func(t *testing.T) {
+				const customers = 300
+				time.Sleep(time.Until(at(24, 2)) - 30*time.Second)
+				s := newService(t, customers)
+				s.exec("ALTER TABLE invoices ADD CONSTRAINT bad CHECK (customer <> '7')")
+				defer s.exec("ALTER TABLE invoices DROP CONSTRAINT IF EXISTS bad")
+				s.startInvoices(berlin)
+				time.Sleep(time.Until(at(24, 2)) - time.Millisecond)
+				if got := s.count("invoices"); got != 0 {
+					t.Fatalf("got %d invoices before the first night, want none", got)
+				}
+				s.Kill(0)
+				s.awaitCount(customers-1, "invoices")
+				s.awaitFailure("invoices", "7")
+
+				s.Kill(1)
+				s.Kill(2)
+				s.exec("INSERT INTO customers VALUES ('newcomer', $1)", at(25, 12))
+				time.Sleep(time.Until(at(26, 9)))
+				for i := range 3 {
+					s.Restart(i)
+				}
+				s.startInvoices(berlin)
+				s.awaitCount(3*(customers-1)+1, "invoices")
+				s.exec("ALTER TABLE invoices DROP CONSTRAINT bad")
+				s.awaitCount(3*customers+1, "invoices")
+				for night, want := range map[time.Time]int{at(24, 2): customers, at(25, 2): customers, at(26, 3): customers + 1} {
+					if got := s.count("invoices WHERE night = $1", night); got != want {
+						t.Errorf("%v: got %d invoices, want %d", night, got, want)
+					}
+				}
+			})
+		})
+	}
+}
+
+// No second has more than 100 calls, even around a crash, and the loop uses most of its quota.
+func TestQuota(t *testing.T) {
+	t.Setenv("QUOTA", "1")
+	synctest.Test(t, func(t *testing.T) {
+		const customers = 1500
+		time.Sleep(2*time.Hour - 30*time.Second)
+		s := newService(t, customers)
+		s.startInvoices(time.UTC)
+		time.Sleep(30 * time.Second)
+		for second, before := 1, 0; before < customers; second++ {
+			time.Sleep(time.Second)
+			now := s.count("invoices")
+			if now-before > 100 || second > 40 {
+				t.Fatalf("second %d: got %d invoices after %d, want up to 100 a second and all within 40 s", second, now, before)
+			}
+			before = now
+			if second == 5 {
+				s.Kill(s.AwaitOwner(s.Node(0).Shard("invoices").ID()))
+			}
+		}
+	})
+}
+
+// The token column accepts the same owner again and a new owner. It refuses a former owner with an error.
+func TestTokenColumn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const customers = 40
+		s := newService(t, customers)
+		s.exec("UPDATE customers SET token = 9223372036854775807 WHERE name = '7'") // A later owner has written this row.
+		for _, n := range s.Nodes() {
+			go runBilling(t.Context(), n, s.db)
+		}
+		s.awaitCount(customers-1, "customers WHERE billed = 7 AND token > 0")
+		s.Kill(0)
+		s.exec("UPDATE customers SET used = 8")
+		s.awaitCount(customers-1, "customers WHERE billed = 8")
+		s.awaitFailure("billing", "7")
+		if s.count("customers WHERE name = '7' AND billed = 0") != 1 {
+			t.Error("a former owner has changed the row")
+		}
+	})
+}
+
+// With alone, the calls for a key overlap neither each other nor Do, also during a rolling restart.
+func TestAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		c := nodetest.New(t, 3, &nodetest.Options{Shards: 4})
+		keys := []string{"a", "b", "c", "d"}
+		var running [4]atomic.Int32
+		var visits, calls atomic.Int32
+		work := func(key string, done *atomic.Int32) func() error {
+			return func() error {
+				inKey := &running[slices.Index(keys, key)]
+				if inKey.Add(1) > 1 {
+					t.Errorf("the work for %q overlaps", key)
+				}
+				defer inKey.Add(-1)
+				time.Sleep(300 * time.Millisecond)
+				done.Add(1)
+				return nil
+			}
+		}
+		method := call.Method[int, int]{Name: "work"}
+		start := func(n *node.Node) {
+			var busy sync.Map
+			_, err := method.Handle(n, func(ctx context.Context, key string, _ int) (int, error) {
+				return 0, alone(ctx, &busy, key, work(key, &calls))
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			l := sweep.Loop{Name: "work", Every: time.Second}
+			l.Keys = func(context.Context) ([]string, error) { return keys, nil }
+			l.Do = func(ctx context.Context, _ sweep.Part, key string) error {
+				return alone(ctx, &busy, key, work(key, &visits))
+			}
+			go l.Run(ctx, n)
+			for _, key := range keys {
+				go func() { // Stops with the node.
+					for ; n.Err() == nil && ctx.Err() == nil; time.Sleep(time.Second) {
+						method.Call(ctx, n, key, 0)
+					}
+				}()
+			}
+		}
+		for _, n := range c.Nodes() {
+			start(n)
+		}
+		for i := range 3 {
+			time.Sleep(10 * time.Second)
+			c.Shutdown(i)
+			c.Restart(i)
+			start(c.Node(i))
+		}
+		if visits.Load() < 40 || calls.Load() < 40 {
+			t.Errorf("got %d visits and %d calls, want at least 40 of each", visits.Load(), calls.Load())
+		}
+	})
+}
+
+// A waiter gives up with its context, and a panic frees the key.
+func TestAlone_Interrupted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var busy sync.Map
+		go func() { // Stops after a minute.
+			defer func() { recover() }()
+			alone(t.Context(), &busy, "a", func() error { time.Sleep(time.Minute); panic("broken") })
+		}()
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := alone(ctx, &busy, "a", func() error { return nil }); err != context.DeadlineExceeded {
+			t.Errorf("got %v for a busy key, want the error of the context", err)
+		}
+		if err := alone(t.Context(), &busy, "a", func() error { return nil }); err != nil {
+			t.Errorf("got %v after a panic, want nil", err)
+		}
+	})
+}
