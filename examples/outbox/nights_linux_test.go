@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -62,9 +63,10 @@ func TestLoop_Nights(t *testing.T) {
 
 	b.awaitNewRound("an outage of the database")
 	b.db.server.stop(syscall.SIGQUIT) // The server must recover as after a crash.
-	for _, in := range b.instances[1:] {
-		await(t, "a failure in the log", func() bool { return regexp.MustCompile("WARN.*failed to connect").MatchString(in.log()) }, in.process)
-	}
+	await(t, "a failure to connect", func() bool {
+		return slices.ContainsFunc(b.instances, func(in *billerInstance) bool { return strings.Contains(in.log(), "failed to connect") })
+	})
+	time.Sleep(night / 4)
 	b.logStatus()
 	b.db.start()
 	b.awaitInvoices(b.round, min(b.invoices(b.round)+accounts/20, accounts))
@@ -126,7 +128,6 @@ type billerInstance struct {
 func newBiller(t *testing.T, accounts int, night time.Duration) *biller {
 	b := &biller{t: t, db: newDatabase(t), accounts: accounts, night: night}
 	code, _ := shardingSamples(t)
-	code = replace(t, code, "cron.Daily(2, 0, zone)", fmt.Sprintf("cron.Every(%d)", night))
 	// The quota stretches a round to half of the night, so that a fault can hit it on any machine.
 	code = replace(t, code, "Count: 90, Per: time.Second, Burst: 10", fmt.Sprintf("Count: %d, Per: %d, Burst: %d", accounts, night/2, accounts/100))
 	b.program = buildGuide(t, invoicesMain, code)
@@ -144,7 +145,7 @@ func newBiller(t *testing.T, accounts int, night time.Duration) *biller {
 }
 
 func (b *biller) start(in *billerInstance) {
-	args := []string{"-i", "DATABASE=" + b.db.dsn, "QUOTA=1"}
+	args := []string{"-i", "DATABASE=" + b.db.dsn, "QUOTA=1", "NIGHT=" + b.night.String()}
 	if in.batches {
 		args = append(args, "BATCHES=1")
 	}

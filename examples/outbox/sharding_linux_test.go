@@ -55,9 +55,10 @@ import ("os"; "testing"; "testing/synctest"; "time"; "github.com/jackc/pgx/v5/pg
 )
 
 // shardingSamples returns all Go code of the guide to sharding, as a source file and a test file. The variables
-// QUOTA and BATCHES of the environment switch on the statements that the guide adds to runInvoices.
+// QUOTA and BATCHES of the environment switch on the statements that the guide adds to runInvoices. NIGHT
+// replaces its schedule with an interval.
 func shardingSamples(t *testing.T) (source, test string) {
-	var added string
+	added := `if night, err := time.ParseDuration(os.Getenv("NIGHT")); err == nil { invoices.Schedule = cron.Every(night) };`
 	for _, code := range eachBlock(readGuide(t, "sharding.md"), "go") {
 		switch {
 		case strings.HasPrefix(code, "func Test"):

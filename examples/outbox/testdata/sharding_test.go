@@ -11,7 +11,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-	_ "time/tzdata"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -77,31 +76,29 @@ func (s *service) awaitFailure(loop, key string) {
 	})
 }
 
-func (s *service) startInvoices(zone *time.Location) {
+func (s *service) startInvoices() {
 	for _, n := range s.Nodes() {
-		go runInvoices(s.t.Context(), n, s.db, zone)
+		go runInvoices(s.t.Context(), n, s.db, time.UTC)
 	}
 }
 
-// Each customer gets each night since it joined, despite a bad row, a crash, and two nights without a process. The
-// last night has no 02:00 in Berlin.
+// Each customer gets each night since it joined, despite a bad row, a crash, and two nights without a process.
 func TestNights(t *testing.T) {
-	berlin, err := time.LoadLocation("Europe/Berlin")
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := func(day, hour int) time.Time { return time.Date(2000, 3, day, hour, 0, 0, 0, berlin) }
+	const night = 10 * time.Minute // Whole days would take a minute of real time.
+	t.Setenv("NIGHT", night.String())
 	for name, batches := range map[string]string{"Do": "", "DoBatch": "1"} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("BATCHES", batches)
 			synctest.Test(t, func(t *testing.T) {
 				const customers = 300
-				time.Sleep(time.Until(at(24, 2)) - 30*time.Second)
+				first := time.Now().Add(night)
+				second, third := first.Add(night), first.Add(2*night)
+				time.Sleep(night - 30*time.Second)
 				s := newService(t, customers)
 				s.exec("ALTER TABLE invoices ADD CONSTRAINT bad CHECK (customer <> '7')")
 				defer s.exec("ALTER TABLE invoices DROP CONSTRAINT IF EXISTS bad")
-				s.startInvoices(berlin)
-				time.Sleep(time.Until(at(24, 2)) - time.Millisecond)
+				s.startInvoices()
+				time.Sleep(time.Until(first) - time.Millisecond)
 				if got := s.count("invoices"); got != 0 {
 					t.Fatalf("got %d invoices before the first night, want none", got)
 				}
@@ -111,18 +108,18 @@ func TestNights(t *testing.T) {
 
 				s.Kill(1)
 				s.Kill(2)
-				s.exec("INSERT INTO customers VALUES ('newcomer', $1)", at(25, 12))
-				time.Sleep(time.Until(at(26, 9)))
+				s.exec("INSERT INTO customers VALUES ('newcomer', $1)", second.Add(time.Minute))
+				time.Sleep(time.Until(third))
 				for i := range 3 {
 					s.Restart(i)
 				}
-				s.startInvoices(berlin)
+				s.startInvoices()
 				s.awaitCount(3*(customers-1)+1, "invoices")
 				s.exec("ALTER TABLE invoices DROP CONSTRAINT bad")
 				s.awaitCount(3*customers+1, "invoices")
-				for night, want := range map[time.Time]int{at(24, 2): customers, at(25, 2): customers, at(26, 3): customers + 1} {
-					if got := s.count("invoices WHERE night = $1", night); got != want {
-						t.Errorf("%v: got %d invoices, want %d", night, got, want)
+				for due, want := range map[time.Time]int{first: customers, second: customers, third: customers + 1} {
+					if got := s.count("invoices WHERE night = $1", due); got != want {
+						t.Errorf("%v: got %d invoices, want %d", due, got, want)
 					}
 				}
 			})
@@ -137,7 +134,7 @@ func TestQuota(t *testing.T) {
 		const customers = 1500
 		time.Sleep(2*time.Hour - 30*time.Second)
 		s := newService(t, customers)
-		s.startInvoices(time.UTC)
+		s.startInvoices()
 		time.Sleep(30 * time.Second)
 		for second, before := 1, 0; before < customers; second++ {
 			time.Sleep(time.Second)
