@@ -192,6 +192,7 @@ deploying:
 	$(need) pg_createcluster postgresql
 	$(deep) examples/outbox -run ^TestDeploying
 	$(deep) examples/outbox -run ^TestLoop_Processes
+	$(deep) examples/outbox -run ^TestLoop_Nights
 
 # Each kind runs three of the test's six lanes. Six clusters at once starve two cores, and leases expire.
 deployment_tests := ^TestControllers/^(deployment|delete-all|crashing|scaling|total-loss|recovery)$$
@@ -226,6 +227,7 @@ benchmarks:
 	$(need) wrk wrk
 	$(need) redis-server redis-server
 	$(need) /usr/share/zookeeper/bin/zkServer.sh zookeeper
+	$(need) pg_createcluster postgresql
 	go run ./bench -check
 	go run ./bench -stress -check
 	go run ./bench -overload -check -run ' 2x'
@@ -234,6 +236,7 @@ benchmarks:
 	go run ./bench/moves -rounds 1 -mib 1 -shards 1 -log 1 -timers 1 -departed 1
 	go run ./bench/pool -rounds 1 -workers 4 -partitions 256 -run join,kill,double
 	go run ./bench/tasks -rounds 1 -tasks 30 -per-key 30 -on-demand 30 -partitions 16
+	go -C examples/outbox test -tags integration,nightly -run '^$$' -bench . -benchtime 1x
 	go build -o .ci/tools/oarlock ./node/cmd/oarlock
 	go -C node/etcdapi/conformance build -o "$$PWD/.ci/tools/etcd" go.etcd.io/etcd/server/v3
 	go -C node/etcdapi/conformance build -o "$$PWD/.ci/tools/etcdctl" go.etcd.io/etcd/etcdctl/v3
