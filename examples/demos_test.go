@@ -24,7 +24,7 @@ func TestProcess_Demos(t *testing.T) {
 		"config":    {"", `400 .*NewCheckout is 150.*kill -9.*200 new checkout: true, banner: "Sale"`},
 		"discovery": {"-callers 2 -election 2s", `(kill -TERM.*answered=[1-9]\d* instances=3.*){3}kill -9.*instances=2.*"node":"orders-3"`},
 		"metering":  {"", `429 .*kill -9.*invoice customer=acme total=600.*200 {"Used":600,"Billed":0}`},
-		"nightly":   {"-blows 2", `billed night.*kill -9.*billed night.*kill -STOP.*billed night.*kill -CONT.*billed night`},
+		"nightly":   {"-blows 2", `billed failing=0.*kill -9.*billed failing=0.*kill -STOP.*billed failing=0.*kill -CONT.*billed failing=0`},
 		"partition": {"-clients 3 -election 5s", `(kill -TERM.*){3}\n[1-9]\d* requests, 0 failed\nkill -9.*"Balance":40,`},
 		"pool":      {"-workers 4 -election 3s", `hot=true.*worker-04: share [^\n]*partitions=[1-9].*kill -TERM worker-04.*workers=3`},
 	} {

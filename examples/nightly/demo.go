@@ -18,18 +18,18 @@ func runDemo() {
 // script is the demo: a process that is billing is killed and paused in turn.
 func script(c *demo.Cluster, blows int) {
 	c.Start("app-1", "app-2", "app-3")
-	c.Next("billed night")
+	c.Next("billed failing=0")
 	for i := range blows {
-		name := c.Next("billing night")
+		name := c.Next("billing customer")
 		if i%2 == 0 {
 			c.Kill(name)
-			c.Next("billed night")
+			c.Next("billed failing=0")
 			c.Start(name)
 		} else {
 			c.Pause(name)
-			c.Next("billed night")
+			c.Next("billed failing=0")
 			c.Resume(name)
 		}
-		c.Next("billed night")
+		c.Next("billed failing=0")
 	}
 }
