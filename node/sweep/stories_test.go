@@ -48,20 +48,26 @@ func randomFaults(_ *setting, r *rand.Rand) func(*auditor) {
 			name, next := randomFault(r)
 			a.setFault(next)
 			time.Sleep(seconds(r, 0, 30))
-			i, event := 1+r.IntN(2), r.IntN(4)
-			a.t.Logf("%v: %s, then event %d on node %d", time.Now().Format(time.TimeOnly), name, event, i)
-			switch event {
-			case 0:
-				a.replace(i, next, 0)
-			case 1:
-				a.crash(i, seconds(r, 0, 10))
-			case 2:
-				a.paged = !a.paged
-				a.Concurrency = 2 + r.IntN(8)
-				a.replace(i, next, 0)
-			}
+			a.t.Logf("%v: %s", time.Now().Format(time.TimeOnly), name)
+			a.disturb(r, next)
 			time.Sleep(5 * time.Second)
 		}
+	}
+}
+
+// disturb restarts a node, crashes it, gives it another declaration, or does nothing.
+func (a *auditor) disturb(r *rand.Rand, current fault) {
+	i, event := 1+r.IntN(2), r.IntN(4)
+	a.t.Logf("%v: event %d on node %d", time.Now().Format(time.TimeOnly), event, i)
+	switch event {
+	case 0:
+		a.replace(i, current, 0)
+	case 1:
+		a.crash(i, seconds(r, 0, 10))
+	case 2:
+		a.paged = !a.paged
+		a.Concurrency = 2 + r.IntN(8)
+		a.replace(i, current, 0)
 	}
 }
 
@@ -91,6 +97,38 @@ func randomFault(r *rand.Rand) (name string, _ fault) {
 	kinds := []func(selector) fault{failing, hanging, panicking, slow}
 	kind, selected := r.IntN(len(kinds)), r.IntN(len(selectors))
 	return fmt.Sprintf("kind %d for selector %d", kind, selected), kinds[kind](selectors[selected])
+}
+
+// changingBadKeys lets other keys fail in each few rounds, beside crashes and releases. Every round serves every
+// key that can succeed during that round, also a key that was reported in the round before.
+func changingBadKeys(s *setting, r *rand.Rand) func(*auditor) {
+	s.Every = time.Minute
+	s.work = 50 * time.Millisecond
+	s.Timeout = time.Second // One call for each hanging key must fit into a round.
+	const margin = 2 * time.Second // The fault changes this long before a round.
+	return func(a *auditor) {
+		round := time.Now().Truncate(a.Every).Add(a.Every)
+		time.Sleep(time.Until(round) - margin)
+		for range 4 {
+			suffix := fmt.Sprint(r.IntN(10))
+			isBad := func(key string) bool { return strings.HasSuffix(key, suffix) }
+			kind := r.IntN(3)
+			a.t.Logf("%v: kind %d for the suffix %s", time.Now().Format(time.TimeOnly), kind, suffix)
+			next := []func(selector) fault{failing, hanging, panicking}[kind](workFor(isBad))
+			a.setFault(next)
+			for range 1 + r.IntN(3) {
+				time.Sleep(time.Until(round) + seconds(r, 0, 5))
+				a.disturb(r, next)
+				time.Sleep(time.Until(round.Add(a.Every)) - margin)
+				for _, key := range a.keys {
+					if !isBad(key) && !a.hasHad(key, round, a.Every) {
+						a.t.Fatalf("the round of %v has not served %s, while the keys that end in %s fail", round, key, suffix)
+					}
+				}
+				round = round.Add(a.Every)
+			}
+		}
+	}
 }
 
 // partialOutage fails thousands of keys of each shard in a daily round, and perhaps moves them meanwhile.
