@@ -228,24 +228,24 @@ func TestMachine_KeptJobs(t *testing.T) {
 			}
 		}
 	}
-	s.do(passOp(0, MaxPass))
+	s.do(passOp(0, maxPass))
 	first := complete(1, "first", long)
 	complete(2, "for ever", 0)
-	s.do(passOp(MaxPass, MaxPass)) // the job may have completed at the end of this interval
+	s.do(passOp(maxPass, maxPass)) // the job may have completed at the end of this interval
 	second := complete(3, "second", time.Hour)
 	want(KeptJob{"first", first, long, 0}, KeptJob{"second", second, time.Hour, 0})
 	s.claim("b", 2)
 	for range 2 { // the second is a duplicate
-		s.do(passOp(2*MaxPass, time.Second), passOp(2*MaxPass+time.Second, MaxPass))
+		s.do(passOp(2*maxPass, time.Second), passOp(2*maxPass+time.Second, maxPass))
 	}
-	want(KeptJob{"first", first, long, MaxPass + time.Second}, KeptJob{"second", second, time.Hour, time.Second})
+	want(KeptJob{"first", first, long, maxPass + time.Second}, KeptJob{"second", second, time.Hour, time.Second})
 	s.do(forgetOp("first", first))
 	want(KeptJob{"second", second, time.Hour, time.Second})
 	if _, ok := s.m.KeptJob([]byte("for ever")); ok {
 		t.Error("a record for ever is among those to forget")
 	}
 	s.want(fsmpb.Result_CONFLICT, passOp(0, time.Second))
-	for _, bad := range []time.Duration{0, -1, MaxPass + 1} {
+	for _, bad := range []time.Duration{0, -1, maxPass + 1} {
 		s.want(fsmpb.Result_INVALID, passOp(s.m.Passed(), bad))
 	}
 }

@@ -57,5 +57,5 @@ func (ab *applyBatch) passTime(x *fsmpb.PassTime) *fsmpb.Result {
 // ageBeforeTimeline returns a lower bound on the part of passed that followed the job's completion.
 // Passed time advances in steps, and the job may have completed at the end of a step.
 func (j *job) ageBeforeTimeline(passed time.Duration) time.Duration {
-	return max(passed-j.passedAtDone-MaxPass, 0)
+	return max(passed-j.passedAtDone-maxPass, 0)
 }

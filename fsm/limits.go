@@ -19,11 +19,11 @@ const (
 	MaxHold      = 366 * 24 * time.Hour // time limit of a grant; zero means none
 	MaxGrace     = 24 * time.Hour       // lock-delay after a holder died
 	MaxJobResult = 64 << 10             // bytes of a completed job's result
-	MaxPass      = time.Minute          // time that one PassTime adds
+	maxPass      = time.Minute          // time that one PassTime adds
 	MaxNode      = 255                  // bytes of a node's id, at least 1
 	MaxRecordTTL = 366 * 24 * time.Hour // TTL of a config record; zero means no expiry
 	maxDeleted   = 1024                 // records that one DeletePrefix removes
-	MaxRefs      = 4096                 // records that one ExpireRecords or AgeRecords names
+	maxRefs      = 4096                 // records that one ExpireRecords or AgeRecords names
 	MaxTxnOps    = 128                  // conditions plus the longer branch of a Txn
 	MaxTxnBytes  = 1 << 20              // bytes of all keys and values of a Txn
 	MaxTTL       = 24 * time.Hour       // TTL of a session

@@ -37,8 +37,8 @@ func TestMachine_Apply_ConfigLimits(t *testing.T) {
 	bareTxn := txnOp(nil, part(ephemeralOp(0, 0, k, "")))
 	good := map[string]*fsmpb.Op{
 		"TTLNone": ttlOp(k, "", 0), "TTLOne": ttlOp(k, "", 1), "TTLMost": ttlOp(k, "", MaxRecordTTL), "KeyMost": ttlOp(longest, full, 1),
-		"PrefixMost": prefixOp(longest), "AddKeyMost": addOp(strings.Repeat("a", MaxKey), 1), "RefsNone": expireOp(), "RefsMost": expireOp(refs(MaxRefs)...),
-		"AgesMost": ageOp(refs(MaxRefs)...), "AgeMost": ageOp(ref(longest, math.MaxUint64, math.MaxInt64)),
+		"PrefixMost": prefixOp(longest), "AddKeyMost": addOp(strings.Repeat("a", MaxKey), 1), "RefsNone": expireOp(), "RefsMost": expireOp(refs(maxRefs)...),
+		"AgesMost": ageOp(refs(maxRefs)...), "AgeMost": ageOp(ref(longest, math.MaxUint64, math.MaxInt64)),
 	}
 	bad := map[string]*fsmpb.Op{
 		"TTLNegative": ttlOp(k, "", -1), "TTLOver": ttlOp(k, "", MaxRecordTTL+1), "TTLFarOver": ttlOp(k, "", math.MaxInt64), "TTLFarBelow": ttlOp(k, "", math.MinInt64),
@@ -46,7 +46,7 @@ func TestMachine_Apply_ConfigLimits(t *testing.T) {
 		"EphemeralWithoutSession": ephemeralOp(0, 0, k, ""), "SwapWithoutSession": bareCAS, "TxnWithoutSession": bareTxn,
 		"PutKeyEmpty": ttlOp("", "", 1), "PutKeyOver": ttlOp(over, "", 1), "PutValueOver": ttlOp(k, full+"v", 1),
 		"PrefixOver": prefixOp(over), "AddKeyEmpty": addOp("", 1), "AddKeyOver": addOp(over, 1),
-		"RefsOver": expireOp(refs(MaxRefs + 1)...), "RefsFarOver": expireOp(refs(3 * MaxRefs)...), "AgesOver": ageOp(refs(MaxRefs + 1)...),
+		"RefsOver": expireOp(refs(maxRefs + 1)...), "RefsFarOver": expireOp(refs(3 * maxRefs)...), "AgesOver": ageOp(refs(maxRefs + 1)...),
 		"RefKeyEmpty": expireOp(ref("", 1, 0)), "RefKeyOver": ageOp(ref(over, 1, 0)), "AgeNegative": ageOp(ref(k, 1, -1)),
 		"CompactOver": compactOp(math.MaxUint64),
 	}

@@ -247,7 +247,7 @@ func goldenHolds(s *shard, a, b Token) {
 		lockOf(fsmpb.Lock_JOB, a, 14, "done"), lockOf(fsmpb.Lock_JOB, a, 15, "fails"), lockOf(fsmpb.Lock_JOB, b, 15, "fails"))
 	grant := func(seq uint64) uint64 { res, _ := s.m.Result(a, seq); return res.Token }
 	lead, _ := s.m.Lock(fsmpb.Lock_ELECTION, []byte("lead"))
-	s.do(passOp(0, MaxPass), doneOp(a, 16, "done", grant(14), "result", 1e9, 5), unlockOf(fsmpb.Lock_JOB, "fails", grant(15)),
+	s.do(passOp(0, maxPass), doneOp(a, 16, "done", grant(14), "result", 1e9, 5), unlockOf(fsmpb.Lock_JOB, "fails", grant(15)),
 		lockOf(fsmpb.Lock_JOB, b, 16, "done"), startedOp(fsmpb.Lock_ELECTION, "lead", uint64(lead.Holders[0].Token)),
 		revokeOp(fsmpb.Lock_ELECTION, "lead"), permitsOp("sem", 4), endOp(c))
 }

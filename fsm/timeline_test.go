@@ -121,7 +121,7 @@ func TestTimeline_UpgradeAndImport(t *testing.T) {
 		}
 	}
 	write("old")
-	s.do(ageOp(ref("old", 1, 70*second)), passOp(0, MaxPass), passOp(MaxPass, 10*second), raiseOp(6))
+	s.do(ageOp(ref("old", 1, 70*second)), passOp(0, maxPass), passOp(maxPass, 10*second), raiseOp(6))
 	s.mark(100 * second)
 	s.want(fsmpb.Result_CONFLICT, ageOp(ref("old", 1, 80*second)))
 	s.want(fsmpb.Result_CONFLICT, passOp(s.m.Passed(), second))
