@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
@@ -146,7 +145,7 @@ func (c *call) changeSchedule(change func(context.Context, *node.Node, string) e
 // schedule would add a round for all keys, and its pause would be invisible.
 func (c *call) scheduleName() (string, error) {
 	name := c.query.Get("name")
-	if loop, ok := strings.CutPrefix(name, keyspace.Loops); ok {
+	if loop, ok := keyspace.LoopOf(name); ok {
 		return "", fmt.Errorf("%w: this schedule belongs to the loop %s: operate that loop instead", node.ErrInvalid, quote(loop))
 	}
 	return name, nil

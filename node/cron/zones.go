@@ -64,7 +64,7 @@ func (r *runner) reportZones(callers map[string]reading) {
 	slices.Sort(groups)
 	const advice = "so only the nodes of one zone run it: give the schedule a location from time.LoadLocation"
 	zones := strings.Join(groups, "; ")
-	if r.failures().SetWarning(work, fmt.Sprintf("cron schedule %q uses time.Local, which differs (%s), %s", r.work.Name, zones, advice)) {
+	if r.failures().SetWarning(work, fmt.Sprintf("%s uses time.Local, which differs (%s), %s", r.title(), zones, advice)) {
 		r.opts.Logger.Warn("cron schedule uses time.Local, which differs between nodes, "+advice, "zones", zones)
 	}
 }

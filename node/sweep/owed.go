@@ -23,6 +23,19 @@ func (r *run) openAfter(round int64) int64 {
 	return 0
 }
 
+// isClosed reports whether a round has succeeded for all keys, or was skipped.
+func (r *run) isClosed(round int64) bool {
+	_, isOpen := slices.BinarySearch(r.control.Open, round)
+	return round <= r.control.Closed && !isOpen
+}
+
+// isAheadOfControl reports whether the position has a requested round that the control record does not know. The copy
+// is then outdated, or a recovery has set the record back. A failing key would skip the rounds that the record lacks.
+func (r *run) isAheadOfControl() bool {
+	isRequested := r.pos.Every == int64(loops.ScheduleEvery)
+	return isRequested && r.pos.Round > r.control.Closed && r.openAfter(r.pos.Round-1) == 0
+}
+
 // mayBeginRequested reports whether a requested round is waiting, and the position has room for all keys that owe
 // earlier rounds. No listing would bring those back.
 func (r *run) mayBeginRequested() bool {
@@ -57,15 +70,11 @@ func (r *run) isOverfull() bool {
 // dropClosed gives up the rest of a round that an operator has skipped. A round is also closed if all of its keys
 // have succeeded, and a recovery has then set this position back.
 func (r *run) dropClosed() {
-	isClosed := func(round int64) bool {
-		_, isOpen := slices.BinarySearch(r.control.Open, round)
-		return round <= r.control.Closed && !isOpen
-	}
-	if r.pending.dropReady(func(k *pendingKey) bool { return k.round == k.latest && isClosed(k.round) }) > 0 {
+	if r.pending.dropReady(func(k *pendingKey) bool { return k.round == k.latest && r.isClosed(k.round) }) > 0 {
 		r.noteChange()
 		r.noteProgress()
 	}
-	if r.isListing() && isClosed(r.pos.Round) {
+	if r.isListing() && r.isClosed(r.pos.Round) {
 		r.endListing()
 	}
 }

@@ -12,7 +12,8 @@ import (
 const maxTurns = 16
 
 // turns lets a few runs at a time use all callers. If a thousand runs shared the callers evenly, each of them would
-// serve a few keys in every second, and would have to store its position that often. The type is safe for concurrent use.
+// serve a few keys in every second, and would have to store its position that often. A turn ends when the run stores
+// its position, so all runs still advance together. The type is safe for concurrent use.
 type turns struct {
 	mu      sync.Mutex // guards the fields below
 	holders int
