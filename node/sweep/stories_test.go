@@ -104,7 +104,7 @@ func randomFault(r *rand.Rand) (name string, _ fault) {
 func changingBadKeys(s *setting, r *rand.Rand) func(*auditor) {
 	s.Every = time.Minute
 	s.work = 50 * time.Millisecond
-	s.Timeout = time.Second // One call for each hanging key must fit into a round.
+	s.Timeout = time.Second        // One call for each hanging key must fit into a round.
 	const margin = 2 * time.Second // The fault changes this long before a round.
 	return func(a *auditor) {
 		round := time.Now().Truncate(a.Every).Add(a.Every)
