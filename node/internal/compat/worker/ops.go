@@ -105,7 +105,8 @@ func (w *worker) open(ctx context.Context, config []byte) (r protocol.Reply, err
 		return r, fmt.Errorf("decode node.Config: %w", err)
 	}
 	if c.SecretFile != "" {
-		if c.Secret, err = node.ReadSecret(c.SecretFile); err != nil {
+		c.Secret, err = node.ReadSecret(c.SecretFile)
+		if err != nil {
 			return r, err
 		}
 	}
