@@ -96,6 +96,21 @@ func TestLoop_NodeLosesDatabase(t *testing.T) {
 	})
 }
 
+// A repaired key gets the next round at its start, however long its backoff has become.
+func TestLoop_RepairedKey(t *testing.T) {
+	bad := customer(7)
+	s := setting{Loop: sweep.Loop{Every: 5 * time.Minute}, nodes: 1, shards: 1, customers: 10}
+	s.fault = failing(workFor(func(key string) bool { return key == bad }))
+	withFleet(t, s, func(t *testing.T, f *fleet) {
+		sleepUntil(4*f.Every - time.Second)
+		f.setFault(nil)
+		time.Sleep(3 * time.Second)
+		if round := time.Now().Truncate(f.Every); !f.hasSucceeded(bad, round) {
+			t.Errorf("the key has not had the round of %v at %v", round, time.Now())
+		}
+	})
+}
+
 // Many bad keys, even more than can be retried, hold up no good key, and are reported.
 func TestLoop_ManyBadKeys(t *testing.T) {
 	for title, test := range map[string]struct {

@@ -2,6 +2,7 @@ package sweep
 
 import (
 	"slices"
+	"time"
 
 	"github.com/oarlock/oarlock/node/internal/upper/loops"
 )
@@ -44,7 +45,7 @@ func (r *run) mayBeginRequested() bool {
 
 func (r *run) beginRequested() {
 	r.pos.Every = int64(loops.ScheduleEvery)
-	r.pending.hurry() // A key that has been repaired gets the round in time.
+	r.pending.hurry(time.Now()) // A key that has been repaired gets the round in time.
 	r.begin(r.openAfter(r.pos.Round), r.worker.clock.now())
 }
 
