@@ -15,6 +15,9 @@ import (
 	"time"
 )
 
+// plainOutput overrides -json in GOFLAGS, which would change the output that this command reads.
+const plainOutput = "-json=false"
+
 // A testBinary has the tests of one package, built against the patched standard library.
 type testBinary struct {
 	path   string
@@ -53,7 +56,8 @@ func build(ctx context.Context, o options, tmp string, report *reporter) (testBi
 
 	// Windows needs the extension. vet cannot read the files that exist only in the overlay.
 	binary := testBinary{path: filepath.Join(tmp, "test.exe"), dir: pkg.Dir, module: pkg.Module.Path}
-	args := slices.Concat([]string{"-c", "-o", binary.path, "-overlay", index, "-vet=off"}, o.buildFlags(), []string{o.pkg})
+	args := slices.Concat([]string{"-c", "-o", binary.path, "-overlay", index, "-vet=off"}, o.buildFlags(), []string{plainOutput, o.pkg})
+	tool.env = append(tool.env, "GOTMPDIR="+tmp) // An interrupted go command does not delete its files.
 	report.printf("building %s; the first build compiles every dependency again, which can take minutes", o.pkg)
 	stop := report.periodically(func(elapsed time.Duration) string { return fmt.Sprint("still building after ", elapsed) })
 	defer stop()
@@ -104,7 +108,7 @@ func (t *toolchain) leaveModuleCache() error {
 
 // packageInfo has the fields of "go list" that a build needs.
 type packageInfo struct {
-	Name, Dir                 string
+	Name, Dir, ImportPath     string
 	Module                    struct{ Path string }
 	TestGoFiles, XTestGoFiles []string
 
@@ -113,17 +117,21 @@ type packageInfo struct {
 
 func (t *toolchain) describe(ctx context.Context, o options) (packageInfo, error) {
 	var pkg packageInfo
-	out, err := t.run(ctx, "list", append(o.buildFlags(), "-json=Name,Dir,Module,TestGoFiles,XTestGoFiles", o.pkg)...)
+	out, err := t.run(ctx, "list", append(o.buildFlags(), "-json=Name,Dir,ImportPath,Module,TestGoFiles,XTestGoFiles", o.pkg)...)
 	if err != nil {
 		return pkg, err
 	}
 	if json.Unmarshal(out, &pkg) != nil { // The output has one object for each package.
 		return pkg, fmt.Errorf("%s must match exactly one package", o.pkg)
 	}
+	// Files belong to no module, so their goroutines would never switch at a mutex.
+	if pkg.ImportPath == "command-line-arguments" {
+		return pkg, fmt.Errorf("%s: give a package instead of a file", o.pkg)
+	}
 	if len(pkg.TestGoFiles)+len(pkg.XTestGoFiles) == 0 {
 		return pkg, fmt.Errorf("%s has no tests: does it need -tags?", o.pkg)
 	}
-	out, err = t.run(ctx, "list", append(o.buildFlags(), "-test", "-deps", o.pkg)...)
+	out, err = t.run(ctx, "list", append(o.buildFlags(), plainOutput, "-test", "-deps", o.pkg)...)
 	pkg.usesDragonboat = slices.Contains(strings.Fields(string(out)), "github.com/lni/goutils/random")
 	return pkg, err
 }

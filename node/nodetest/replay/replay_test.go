@@ -82,9 +82,12 @@ func TestSearch_Verdicts(t *testing.T) {
 		{test: "TestPanic", last: 2, wantFailed: true, want: []string{"a planned panic", "-seed 2 -run TestPanic", "2 of 2 seeds failed: [1 2]"}},
 		{test: "TestFailsOnce", last: 2, wantFailed: true, want: []string{"seed 1 " + noRepeat, "1 of 2 seeds failed: [1]"}},
 		{test: "TestSleepsOnce", last: 1, want: []string{"seed 1 " + noRepeat}},
+		{test: "TestReordered", last: 1, want: []string{"1 of 1 seeds passed"}},
+		{test: "TestLeavesProcess", last: 1, want: []string{"1 of 1 seeds passed"}},
 		{test: "TestSpin", last: 1, wantFailed: true, want: []string{"TestSpin: a goroutine never yields", "faulty.spin("}},
 		{test: "TestWithoutBubble", last: 1, want: []string{"no test called synctest.Test"}},
 		{test: "TestMisspelled", last: 1, want: []string{"check -run"}},
+		{test: "Test(", last: 2, want: []string{"invalid regexp"}},
 	} {
 		t.Run(c.test, func(t *testing.T) {
 			t.Setenv("FAULTY_DIR", t.TempDir())
@@ -122,10 +125,40 @@ func TestRun_BadBuild(t *testing.T) {
 		"testdata/missing":        {"./testdata/missing"},
 		"exactly one package":     {"unicode/..."},
 		"has no tests":            {"unsafe"},
+		"instead of a file":       {"./testdata/chance/chance_test.go"},
 		"text: invalid character": {"-overlay", notJSON, "./testdata/chance"},
 	} {
 		if err := run(t.Context(), args, io.Discard); err == nil || !strings.Contains(filepath.ToSlash(err.Error()), want) {
 			t.Errorf("%q: got %v, want an error with %q", args, err, want)
 		}
+	}
+}
+
+// GOFLAGS=-json hides neither a compiler's error nor the dependency on dragonboat.
+func TestBuild_JSONInGOFLAGS(t *testing.T) {
+	skipOnUnknownGo(t)
+	t.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -json")
+	err := run(t.Context(), []string{"./testdata/broken"}, io.Discard)
+	if err == nil || !strings.Contains(err.Error(), "undefined: missing") {
+		t.Errorf("got %v, want the compiler's error", err)
+	}
+	tool := &toolchain{command: "go"}
+	if pkg, err := tool.describe(t.Context(), options{pkg: "./testdata/service"}); !pkg.usesDragonboat {
+		t.Errorf("got %+v and %v, want a package that uses dragonboat", pkg, err)
+	}
+}
+
+// The command deletes the files that the go command leaves, as it does after Ctrl-C or with -work.
+func TestRun_LeavesNoFiles(t *testing.T) {
+	skipOnUnknownGo(t)
+	tmp := t.TempDir()
+	t.Setenv("TMPDIR", tmp)
+	t.Setenv("GOTMPDIR", tmp)
+	t.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -work")
+	if err := run(t.Context(), []string{"-run", "TestCorrect", "./testdata/faulty"}, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := os.ReadDir(tmp); len(left) > 0 || err != nil {
+		t.Errorf("got %v and %v, want an empty directory", left, err)
 	}
 }

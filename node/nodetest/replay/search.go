@@ -13,6 +13,10 @@ import (
 	"time"
 )
 
+// outputDelay limits the wait for output after the binary has ended. A process that a test leaves behind
+// can keep the output open indefinitely.
+const outputDelay = 5 * time.Second
+
 // A search runs a test binary with each seed of a range.
 type search struct {
 	options
@@ -62,6 +66,9 @@ func (s search) try(ctx context.Context, seed uint64) (passed bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	if message := badPattern.Find(first.output); message != nil {
+		return false, fmt.Errorf("%s", message)
+	}
 	if first.passed && len(first.schedules()) == 0 {
 		return false, errors.New("no test called synctest.Test, so the seed decided nothing: check -run and -tags")
 	}
@@ -100,14 +107,15 @@ func (s search) execute(ctx context.Context, seed uint64, live io.Writer) (outco
 	cmd.Env = append(cmd.Environ(), "GOMAXPROCS=1", "OARLOCK_REPLAY="+s.binary.module, fmt.Sprint("OARLOCK_SEED=", seed))
 	cmd.Stdout = io.MultiWriter(&output, live)
 	cmd.Stderr = cmd.Stdout
+	cmd.WaitDelay = outputDelay
 	err := cmd.Run()
 	if ctx.Err() != nil {
 		return outcome{}, context.Cause(ctx)
 	}
-	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {
+	if cmd.ProcessState == nil { // The binary did not start.
 		return outcome{}, err
 	}
-	return outcome{passed: err == nil, output: output.Bytes()}, nil
+	return outcome{passed: cmd.ProcessState.Success(), output: output.Bytes()}, nil
 }
 
 // An outcome is the result of one run of the test binary.
@@ -116,8 +124,16 @@ type outcome struct {
 	output []byte
 }
 
+// badPattern matches the message with which a test binary rejects the value of -run.
+var badPattern = regexp.MustCompile(`(?m)^testing: invalid regexp .*`)
+
 // scheduleLine matches what overlay/synctest.go.txt prints at the end of each bubble.
 var scheduleLine = regexp.MustCompile(`replay: .*: seed \d+, \d+ steps, schedule [0-9a-f]{16}`)
 
 // schedules identifies the schedule of each bubble that ended. A crash leaves out the last bubble.
-func (o outcome) schedules() []string { return scheduleLine.FindAllString(string(o.output), -1) }
+// The result is sorted, because the seed does not control the order of parallel tests or of a table in a map.
+func (o outcome) schedules() []string {
+	lines := scheduleLine.FindAllString(string(o.output), -1)
+	slices.Sort(lines)
+	return lines
+}

@@ -2,8 +2,11 @@
 package faulty
 
 import (
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -62,6 +65,27 @@ func TestSleepsOnce(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 	})
+}
+
+// The second run has its cases in another order, as with a table in a map.
+func TestReordered(t *testing.T) {
+	sleeps := []time.Duration{time.Second, time.Hour}
+	if isFirstRun() {
+		slices.Reverse(sleeps)
+	}
+	for _, d := range sleeps {
+		t.Run(fmt.Sprint(d), func(t *testing.T) {
+			synctest.Test(t, func(*testing.T) { time.Sleep(d) })
+		})
+	}
+}
+
+// The test leaves a process behind, which keeps the test's output open until FAULTY_DIR is deleted.
+func TestLeavesProcess(t *testing.T) {
+	child := exec.Command("sh", "-c", `while [ -d "$FAULTY_DIR" ]; do sleep 1; done`)
+	child.Stdout = os.Stdout
+	_ = child.Start() // Without sh, the test is merely correct.
+	TestCorrect(t)
 }
 
 // An ordinary run passes, because Go preempts the loop.
