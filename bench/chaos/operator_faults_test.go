@@ -15,7 +15,7 @@ import (
 const maintenanceTimeout = 20 * time.Second
 
 // deck returns the faults and the maintenance of a run. A run draws only three or four cards, so
-// maintenance is in the deck twice, which lets most runs have some.
+// maintenance is in the deck twice, which lets about half of the runs have some.
 func (op operator) deck() []schedule.Fault {
 	faults := append(op.faults(), op.slowDisk(), op.deepPause())
 	maintenance := []schedule.Fault{op.rollout(), op.setReplicas()}
@@ -75,7 +75,7 @@ func (op operator) shutDownDuringRequest(i int, work time.Duration) {
 	_ = lock.Unlock(ctx) // After an error, Shutdown releases the lock.
 }
 
-// setReplicas makes a change that stays, so the later faults strike while replicas move.
+// setReplicas is never undone, so later faults can strike while replicas move.
 func (op operator) setReplicas() schedule.Fault {
 	return schedule.Fault{Name: "set-replicas", Inject: func(t schedule.Target) (string, error) {
 		replicas := op.pickReplicas(t.Rand)

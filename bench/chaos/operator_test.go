@@ -18,7 +18,7 @@ import (
 // Random faults and maintenance violate no guarantee and none of nodetest's invariants, while all
 // features run together. The command in ./mutants relies on the test's name.
 func TestOperator(t *testing.T) {
-	first, last := seeds(t, 3, 1000)
+	first, last := seeds(t, 4, 1000) // The fourth seed is the first with encryption.
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
