@@ -9,10 +9,15 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/bench/chaos/internal/schedule"
+	"github.com/oarlock/oarlock/node"
 )
 
-// maintenanceTimeout outlasts a round of faults, so a command that meets a fault continues after it.
-const maintenanceTimeout = 20 * time.Second
+const (
+	// maintenanceTimeout outlasts a round of faults, so a command that meets a fault continues after it.
+	maintenanceTimeout = 20 * time.Second
+	// completionTimeout limits maintenance that must succeed. Moves may first have to recover from the faults.
+	completionTimeout = 3 * time.Minute
+)
 
 // deck returns the faults and the maintenance of a run. A run draws only three or four cards, so
 // maintenance is in the deck twice, which lets about half of the runs have some.
@@ -99,9 +104,47 @@ func (op operator) drain() schedule.Fault {
 	})
 }
 
+// completeDrain empties a node.
+func (op operator) completeDrain() schedule.Fault {
+	return schedule.Fault{Name: "complete-drain", Inject: func(t schedule.Target) (string, error) {
+		ctx, cancel := context.WithTimeout(op.t.Context(), completionTimeout)
+		defer cancel()
+		n := op.c.Node(t.Node)
+		if len(t.Others) < 3 { // The other nodes could not take three replicas.
+			if err := n.SetReplicas(ctx, 1); err != nil {
+				return "", err
+			}
+		}
+		return "", n.Drain(ctx)
+	}}
+}
+
+// completeResize changes the number of replicas, and waits until all shards have that number.
+func (op operator) completeResize() schedule.Fault {
+	return schedule.Fault{Name: "complete-resize", Inject: func(t schedule.Target) (string, error) {
+		ctx, cancel := context.WithTimeout(op.t.Context(), completionTimeout)
+		defer cancel()
+		n := op.c.Node(t.Node)
+		want := 1
+		if len(n.Status().Shards[1].Replicas) == 1 {
+			want = 3
+		}
+		if err := n.SetReplicas(ctx, want); err != nil {
+			return "", err
+		}
+		for slices.ContainsFunc(n.Status().Shards[1:], func(s node.ShardStatus) bool { return len(s.Replicas) != want }) {
+			if ctx.Err() != nil {
+				return "", fmt.Errorf("got the shards %+v, want %d replicas each", n.Status().Shards, want)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		return fmt.Sprint("to ", want), nil
+	}}
+}
+
 // command runs an operator's command in the background. Any outcome is allowed during faults.
 func (op operator) command(run func(context.Context) error) {
-	op.tasks.Go(func() { // stops with the timeout
+	op.commands.Go(func() { // stops with the timeout
 		ctx, cancel := context.WithTimeout(op.t.Context(), maintenanceTimeout)
 		defer cancel()
 		_ = run(ctx)

@@ -5,11 +5,13 @@ package main
 import (
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/oarlock/oarlock/bench/chaos/internal/history"
+	"github.com/oarlock/oarlock/bench/chaos/internal/schedule"
 	"github.com/oarlock/oarlock/bench/chaos/internal/workload"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/nodetest"
@@ -35,11 +37,13 @@ type operator struct {
 	// losesDisks selects wipes instead of drains and single replicas. A wipe of the only copy of a shard
 	// would lose data without any fault of the library.
 	losesDisks bool
+	commands   *sync.WaitGroup
 }
 
 func operate(t *testing.T, seed uint64, events *history.Log) {
 	r := rand.New(rand.NewPCG(seed, 1))
-	op := operator{losesDisks: r.IntN(2) == 0}
+	op := operator{losesDisks: r.IntN(2) == 0, commands: new(sync.WaitGroup)}
+	defer op.commands.Wait()
 
 	// Nodes, shards and encryption cost time, so most seeds have few.
 	nodes := pick(r, 3, 3, 3, 3, 3, 4, 5)
@@ -58,9 +62,15 @@ func operate(t *testing.T, seed uint64, events *history.Log) {
 	op.virtualCluster = newVirtualCluster(t, nodes, o, events, workloads...)
 	s := op.schedule(seed)
 	s.Faults = op.deck()
-	if err := s.Run(t.Context()); err != nil {
-		t.Error(err)
-	}
+	op.must(s.Run(t.Context()))
+
+	// Each run ends with one round of maintenance that no fault disturbs, and that must therefore succeed.
+	op.commands.Wait()
+	maintenance := []schedule.Fault{op.rollout(), op.completeDrain(), op.completeResize()}
+	s = op.schedule(seed)
+	s.Faults = []schedule.Fault{maintenance[seed%3]}
+	s.Duration = time.Second
+	op.must(s.Run(t.Context()))
 }
 
 func (op operator) pickReplicas(r *rand.Rand) int {
