@@ -112,6 +112,7 @@ func TestLoop_ControlShardIsDown(t *testing.T) {
 				f.AwaitSettled()
 				if isPaused {
 					f.command(sweep.Pause, nil)
+					time.Sleep(time.Second) // Pause does not wait until all processes have seen the change.
 				}
 				lost := f.Replicas(loops.ControlShard(f.Node(0), f.Name).ID())[:2]
 				for _, i := range lost {
