@@ -71,6 +71,7 @@ func TestServices_RollingRestart(t *testing.T) {
 	t.Parallel()
 	var events history.Log
 	var began, ended time.Duration
+	var closing [3]struct{ began, ended time.Duration } // by node
 	busy := func(c *workload.Client) { c.Load = 5 }
 	synctest.Test(t, func(t *testing.T) {
 		v := newVirtualCluster(t, 3, nodetest.Options{Shards: 2}, &events, busy, workload.Forwarding, workload.Discovery, workload.Cursors)
@@ -81,7 +82,10 @@ func TestServices_RollingRestart(t *testing.T) {
 				t.Errorf("hand over node %d: %v", i, err)
 			}
 			time.Sleep(time.Second) // The process serves until its clients have noticed.
+			closing[i].began = v.now()
 			v.Shutdown(i)
+			<-v.c.Node(i).Done()
+			closing[i].ended = v.now()
 			if err := v.Start(i); err != nil {
 				t.Fatal(err)
 			}
@@ -93,8 +97,10 @@ func TestServices_RollingRestart(t *testing.T) {
 	wantViolation(t, h, "")
 	succeeded := map[string]int{}
 	for _, e := range h.Of(history.Request, history.Increment) {
+		endedWhileClosing := e.End >= closing[e.Node].began && e.End <= closing[e.Node].ended
 		switch {
 		case e.End < began || e.End >= ended: // The cluster was starting or stopping, or the client has exited.
+		case e.Name == history.ForwardedService && endedWhileClosing: // A real process shuts its server down before its node.
 		case e.Outcome == history.OK:
 			succeeded[e.Name]++
 		case e.Kind == history.Request || e.Outcome == history.Failed:
