@@ -90,6 +90,7 @@ mutants:
 replay:
 	$(deep) node/nodetest/replay
 	go run ./node/nodetest/replay -tags integration -seed $(SEED)-$$(($(SEED) + 199)) -run '^TestOperator$$' ./bench/chaos
+	! go run ./node/nodetest/replay -tags integration -seed $(SEED) -run '^TestOperator$$' ./bench/chaos 2>&1 | grep 'does not repeat'
 
 # The ordinary tests with more seeds and cases
 

@@ -37,6 +37,8 @@ var commonHooks = []hook{
 	// so not on the addresses in its keys. Only maps of more than 896 entries have several tables.
 	{"internal/runtime/maps/map.go", "h1", "return 0"},
 	{"runtime/rand.go", "rand", "if getg().bubble != nil { return sim.stepKey }"},
+	// A sync.Map draws its seed after it has chosen its hash function, and before its first use.
+	{"internal/sync/hashtriemap.go", "HashTrieMap.initSlow", "runtime_rand := func() uint64 { ht.keyHash = simKeyHash[K](ht.keyHash); return 0 }"},
 
 	// Random numbers, and what libraries seed their own generators with. No real process has such a large ID.
 	{"math/rand/rand.go", "runtimeSource.Int63", "runtime_rand := simRand"},
@@ -53,11 +55,11 @@ var commonHooks = []hook{
 var releaseHooks = map[string][]hook{
 	"go1.26": {
 		{"runtime/alg.go", "alginit", fixedHash},
-		{"hash/maphash/maphash_runtime.go", "randUint64", "runtime_rand := simRand"},
+		{"hash/maphash/maphash_runtime.go", "randUint64", "runtime_rand := simHashSeed"},
 	},
 	"go1.27": {
 		{"internal/runtime/maps/runtime_alg.go", "AlgInit", fixedHash},
-		{"hash/maphash/maphash.go", "randUint64", "runtime_rand := simRand"},
+		{"hash/maphash/maphash.go", "randUint64", "runtime_rand := simHashSeed"},
 	},
 }
 

@@ -18,6 +18,8 @@ var (
 	runtimeFile []byte
 	//go:embed overlay/synctest.go.txt
 	synctestFile []byte
+	//go:embed overlay/syncmap.go.txt
+	syncMapFile []byte
 	//go:embed overlay/bridge.go.txt
 	bridgeFile []byte
 	//go:embed overlay/reset.go.txt
@@ -35,6 +37,7 @@ func patchStandardLibrary(src string, hooks []hook) (overlay, error) {
 	files := overlay{
 		filepath.Join(src, "runtime/replay.go"):          runtimeFile,
 		filepath.Join(src, "testing/synctest/replay.go"): synctestFile,
+		filepath.Join(src, "internal/sync/replay.go"):    syncMapFile,
 	}
 	for _, h := range hooks {
 		path := filepath.Join(src, h.file)
@@ -115,6 +118,9 @@ func nameOf(f *ast.FuncDecl) string {
 	receiver := f.Recv.List[0].Type
 	if pointer, ok := receiver.(*ast.StarExpr); ok {
 		receiver = pointer.X
+	}
+	if generic, ok := receiver.(*ast.IndexListExpr); ok {
+		receiver = generic.X
 	}
 	return fmt.Sprint(receiver, ".", f.Name)
 }
