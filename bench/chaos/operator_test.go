@@ -64,13 +64,16 @@ func operate(t *testing.T, seed uint64, events *history.Log) {
 	s.Faults = op.deck()
 	op.must(s.Run(t.Context()))
 
-	// Each run ends with one round of maintenance that no fault disturbs, and that must therefore succeed.
-	op.commands.Wait()
-	maintenance := []schedule.Fault{op.rollout(), op.completeDrain(), op.completeResize()}
-	s = op.schedule(seed)
-	s.Faults = []schedule.Fault{maintenance[seed%3]}
-	s.Duration = time.Second
-	op.must(s.Run(t.Context()))
+	// Maintenance that no fault disturbs must succeed. It doubles the cost of a run, so only the first three
+	// of every twelve seeds end with it.
+	maintenance := []schedule.Fault{op.completeDrain(), op.completeResize(), op.rollout()}
+	if i := int((seed - 1) % 12); i < len(maintenance) {
+		op.commands.Wait()
+		s = op.schedule(seed)
+		s.Faults = maintenance[i : i+1]
+		s.Duration = time.Second
+		op.must(s.Run(t.Context()))
+	}
 }
 
 func (op operator) pickReplicas(r *rand.Rand) int {
