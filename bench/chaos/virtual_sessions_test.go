@@ -59,8 +59,13 @@ func frozenHolder(v *virtualCluster) {
 	v.c.Freeze(1)
 	v.write(2, v.lock(2))
 	v.must(old.Check())
-	c.Guarded(v.t.Context(), aimedLock, 1, old)
+	c.Guarded(v.t.Context(), aimedLock, 1, borrowedHold{old})
 }
+
+// A borrowedHold has no Shard of its own, so a write under it leaves from the client's node.
+type borrowedHold struct{ node.Hold }
+
+func (h borrowedHold) Unwrap() node.Hold { return h.Hold }
 
 // lostReplies breaks a client's connection after the owner has applied its write, and before the
 // reply arrives.

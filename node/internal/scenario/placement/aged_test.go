@@ -39,7 +39,12 @@ func (f *fleet) cost(step func()) (took time.Duration, bytes, states int64) {
 
 // The only node hands its shards to a successor as quickly after a long history as without one.
 func TestMove_LongLogs(t *testing.T) {
-	runFleet(t, fleetOptions{nodes: 1, shards: harness.Scale(2, 12), ephemeral: true}, func(t *testing.T, f *fleet) {
+	t.Run("FromBase", func(t *testing.T) { checkLongLogs(t, false) })
+	t.Run("FromEmptyState", func(t *testing.T) { checkLongLogs(t, true) })
+}
+
+func checkLongLogs(t *testing.T, fromEmptyState bool) {
+	runFleet(t, fleetOptions{nodes: 1, shards: harness.Scale(2, 12), ephemeral: true, fromEmptyState: fromEmptyState}, func(t *testing.T, f *fleet) {
 		f.lengthenLogs(0, harness.Scale(8, 44))
 		f.grow(1)
 		f.AwaitReady()
@@ -53,7 +58,7 @@ func TestMove_LongLogs(t *testing.T) {
 
 // Each of several new replicas of a shard gets the state instead of the log.
 func TestMove_SeveralReplicasAtOnce(t *testing.T) {
-	runFleet(t, fleetOptions{nodes: 3, shards: 1, ephemeral: true}, func(t *testing.T, f *fleet) {
+	runFleet(t, fleetOptions{nodes: 3, shards: 1, ephemeral: true, fromEmptyState: true}, func(t *testing.T, f *fleet) {
 		f.lengthenLogs(0, 2)
 		f.grow(3)
 		f.AwaitReady()

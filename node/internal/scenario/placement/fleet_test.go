@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
@@ -38,6 +39,8 @@ type fleet struct {
 type fleetOptions struct {
 	nodes, replicas, shards int
 	ephemeral, aged         bool
+	// fromEmptyState bootstraps without a base, as release 0.10.0 does. Only then can a new replica start from the log.
+	fromEmptyState bool
 }
 
 func runFleet(t *testing.T, o fleetOptions, test func(t *testing.T, f *fleet)) {
@@ -47,7 +50,13 @@ func runFleet(t *testing.T, o fleetOptions, test func(t *testing.T, f *fleet)) {
 		c.Logger.(hclog.InterceptLogger).RegisterSink(f)
 		c.Ephemeral = o.ephemeral && !c.NoReplicas
 	}
-	harness.Run(t, o.nodes, &nodetest.Options{Shards: f.shards, Replicas: o.replicas, Config: configure, Env: f.traffic.Env}, func(t *testing.T, c *nodetest.Cluster) {
+	environment := func(i int, e *env.Env) {
+		f.traffic.Env(i, e)
+		if o.fromEmptyState {
+			e.Wall = func() time.Time { return time.Unix(0, 0) } // An implausible date gives no base.
+		}
+	}
+	harness.Run(t, o.nodes, &nodetest.Options{Shards: f.shards, Replicas: o.replicas, Config: configure, Env: environment}, func(t *testing.T, c *nodetest.Cluster) {
 		f.Cluster, f.t = c, t
 		for s := range f.shards {
 			harness.MustPut(t, c.Node(0).ShardAt(s+1), "k", "v")

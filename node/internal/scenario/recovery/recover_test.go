@@ -117,11 +117,20 @@ func TestRecover_NumbersRise(t *testing.T) {
 		client := c.Node(3)
 		generator, err := ids.New(client, "orders", &ids.Options{Block: 1})
 		c.must(err)
-		numbers := func() [3]uint64 {
+		highest := map[string]uint64{}
+		wantRise := func(kind string, number uint64) {
+			if number <= highest[kind] {
+				t.Fatalf("a number fell: got the %s %d after %d", kind, number, highest[kind])
+			}
+			highest[kind] = number
+		}
+		// The revision comes first, because the generator's read would only time out after a fall.
+		takeNumbers := func() {
+			wantRise("revision", uint64(harness.MustPut(t, client.ShardAt(1), "late", "v")))
 			id, err := generator.Next(t.Context())
 			c.must(err)
-			l := harness.MustLock(t, client.ShardAt(1), fmt.Sprint(id))
-			return [3]uint64{uint64(id), uint64(l.Token()), uint64(harness.MustPut(t, client.ShardAt(1), "late", "v"))}
+			wantRise("ID", uint64(id))
+			wantRise("token", uint64(harness.MustLock(t, client.ShardAt(1), fmt.Sprint(id)).Token()))
 		}
 		var listings atomic.Int32
 		c.background(func(ctx context.Context) {
@@ -132,9 +141,8 @@ func TestRecover_NumbersRise(t *testing.T) {
 			}
 		})
 		c.kill(c.survivor)
-		var before [3]uint64
 		for range 20 {
-			before = numbers()
+			takeNumbers()
 		}
 		c.kill(c.pair...)
 		c.Restart(c.survivor)
@@ -142,11 +150,7 @@ func TestRecover_NumbersRise(t *testing.T) {
 		plan, err := client.PlanRecovery(t.Context(), nil)
 		c.must(err)
 		c.must(client.Recover(t.Context(), plan.Confirmation, nil))
-		for i, after := range numbers() {
-			if after <= before[i] {
-				t.Errorf("a number fell: got %d after %d", after, before[i])
-			}
-		}
+		takeNumbers()
 		c.Await("a second listing", func() bool { return listings.Load() == 2 })
 	})
 }
