@@ -108,7 +108,9 @@ func (s *stream) loopProgress(l admin.Loop) {
 		s.line("Round:    %v; finished in %v of %v, with %v done", date(l.Round), l.PartsFinished, count(l.Parts, "part"), count(l.Done, "key"))
 	}
 	s.line("Finished: %v", finishedRound(l))
-	if !l.Next.IsZero() {
+	if l.Scheduled && l.InRound() { // Next is then a past due time.
+		s.line("Open:     the round of %v", date(l.Next))
+	} else if !l.Next.IsZero() {
 		s.line("Next:     %v", date(l.Next))
 	}
 	if !l.Skipped.IsZero() {

@@ -57,7 +57,7 @@ State:    running
 Late:     by 1m30s
 Round:    2027-01-04T02:00:00Z; finished in 9 of 16 parts, with 2800 keys done
 Finished: the round of 2027-01-03T02:00:00Z, at 2027-01-03T02:05:00Z; it took 4m59s
-Next:     2027-01-04T02:00:00Z
+Open:     the round of 2027-01-04T02:00:00Z
 Error:    no mail
 Failing:  3 keys
 
