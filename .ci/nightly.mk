@@ -90,7 +90,8 @@ mutants:
 replay:
 	$(deep) node/nodetest/replay
 	go run ./node/nodetest/replay -tags integration -seed $(SEED)-$$(($(SEED) + 199)) -run '^TestOperator$$' ./bench/chaos
-	! go run ./node/nodetest/replay -tags integration -seed $(SEED) -run '^TestOperator$$' ./bench/chaos 2>&1 | grep 'does not repeat'
+	go run ./node/nodetest/replay -tags integration -seed $(SEED) -run '^TestOperator$$' ./bench/chaos 2>&1 | \
+		awk '{ print } /does not repeat/ { differs = 1 } END { exit differs }'
 
 # The ordinary tests with more seeds and cases
 

@@ -38,7 +38,7 @@ var commonHooks = []hook{
 	{"internal/runtime/maps/map.go", "h1", "return 0"},
 	{"runtime/rand.go", "rand", "if getg().bubble != nil { return sim.stepKey }"},
 	// A sync.Map draws its seed after it has chosen its hash function, and before its first use.
-	{"internal/sync/hashtriemap.go", "HashTrieMap.initSlow", "runtime_rand := func() uint64 { ht.keyHash = simKeyHash[K](ht.keyHash); return 0 }"},
+	{"internal/sync/hashtriemap.go", "HashTrieMap.initSlow", "runtime_rand := func() uint64 { ht.keyHash = simKeyHash[K](ht.keyHash); return simMapSeed() }"},
 
 	// Random numbers, and what libraries seed their own generators with. No real process has such a large ID.
 	{"math/rand/rand.go", "runtimeSource.Int63", "runtime_rand := simRand"},
