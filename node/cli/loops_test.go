@@ -70,3 +70,16 @@ and 2 more
 		t.Error(diff)
 	}
 }
+
+// Between two rounds, the command show says when the next round is due.
+func TestLoops_ShowNextRound(t *testing.T) {
+	night := time.Date(2027, 1, 4, 2, 0, 0, 0, time.UTC)
+	s := answering(t, map[string]any{"loop": admin.LoopDetail{Loop: admin.Loop{
+		Name: "invoices", Scheduled: true, Schedule: "0 2 * * *", Next: night.AddDate(0, 0, 1), Round: night, Finished: night,
+	}}})
+	s.Start()
+	got, _ := execute(t, s.URL, "loops", "show", "invoices")
+	if want := "\nNext:     2027-01-05T02:00:00Z\n"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want the line %q", got, want)
+	}
+}

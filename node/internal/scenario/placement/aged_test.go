@@ -58,7 +58,12 @@ func checkLongLogs(t *testing.T, fromEmptyState bool) {
 
 // Each of several new replicas of a shard gets the state instead of the log.
 func TestMove_SeveralReplicasAtOnce(t *testing.T) {
-	runFleet(t, fleetOptions{nodes: 3, shards: 1, ephemeral: true, fromEmptyState: true}, func(t *testing.T, f *fleet) {
+	t.Run("FromBase", func(t *testing.T) { checkSeveralReplicas(t, false) })
+	t.Run("FromEmptyState", func(t *testing.T) { checkSeveralReplicas(t, true) })
+}
+
+func checkSeveralReplicas(t *testing.T, fromEmptyState bool) {
+	runFleet(t, fleetOptions{nodes: 3, shards: 1, ephemeral: true, fromEmptyState: fromEmptyState}, func(t *testing.T, f *fleet) {
 		f.lengthenLogs(0, 2)
 		f.grow(3)
 		f.AwaitReady()
