@@ -198,6 +198,29 @@ func TestLoop_OutageAfterListing(t *testing.T) {
 	})
 }
 
+// An outage that fails the last keys of a round leaves them no long backoff, whichever call shows its end.
+func TestLoop_OutageAtEndOfRound(t *testing.T) {
+	for title, test := range map[string]struct {
+		shards, keysLeft int
+		outage           time.Duration // long enough for the tests to raise the backoff of each key to minutes
+		staysBad         func(key string) bool
+	}{
+		"AnotherHoldSucceeds": {8, 40, 5 * time.Minute, func(string) bool { return false }},
+		"SampleSucceeds":      {1, 20, 40 * time.Minute, func(key string) bool { return key >= customer(56) && key < customer(78) }},
+	} {
+		s := setting{Loop: sweep.Loop{Every: day, Concurrency: 1}, nodes: 1, shards: test.shards, customers: 80, work: 100 * time.Millisecond}
+		t.Run(title, func(t *testing.T) {
+			withFleet(t, s, func(t *testing.T, f *fleet) {
+				f.Await("most of the round", func() bool { return f.tally(nil).never <= test.keysLeft })
+				f.setFault(failing(allWork))
+				time.Sleep(test.outage)
+				f.setFault(failing(workFor(test.staysBad)))
+				f.awaitServed(30*time.Second, test.staysBad)
+			})
+		})
+	}
+}
+
 // A shard's only key that is bad causes few calls. If the key is deleted, the loop forgets it.
 func TestLoop_LoneBadKey(t *testing.T) {
 	withFleet(t, setting{Loop: sweep.Loop{Every: day}, nodes: 1, shards: 2, customers: 20, manual: true}, func(t *testing.T, f *fleet) {
