@@ -164,7 +164,13 @@ func TestPlanner_ReplacesLaggingReplicas(t *testing.T) {
 func TestHealth_DisksFromDifferentTimes(t *testing.T) {
 	for _, writesBefore := range []int{0, 60} {
 		t.Run(fmt.Sprint(writesBefore, "WritesBeforeItStarts"), func(t *testing.T) {
-			harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+			hasLostHistory := false // describes the node that starts next
+			o := &nodetest.Options{Env: func(i int, e *env.Env) {
+				if hasLostHistory {
+					harness.HideHashes(i, e)
+				}
+			}}
+			harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
 				write := func(i, count int, value string) {
 					for k := range count {
 						harness.MustPut(t, c.Node(i).ShardAt(1), fmt.Sprint(k), value)
@@ -182,6 +188,7 @@ func TestHealth_DisksFromDifferentTimes(t *testing.T) {
 				c.RestartAt(second, c.Addr(1))
 				c.AwaitReady()
 				write(first, writesBefore, "kept")
+				hasLostHistory = true
 				c.Restart(2)
 				time.Sleep(10 * time.Second)
 				wantLagging(t, c.Node(first), "node-2", 0)
@@ -194,6 +201,7 @@ func TestHealth_DisksFromDifferentTimes(t *testing.T) {
 				old := c.Node(2).ID()
 				c.Kill(2)
 				c.Wipe(2)
+				hasLostHistory = false
 				c.Restart(2)
 				if err := c.Node(first).Remove(t.Context(), old); err != nil {
 					t.Fatal(err)

@@ -79,7 +79,7 @@ func TestRestoredMajority_SameTerm(t *testing.T) {
 		"NoLeaderShiftedTerm":  {kept: 5, leaderless: true, earlier: lost},
 	} {
 		t.Run(name, func(t *testing.T) {
-			harness.Run(t, 3, &nodetest.Options{Env: hideHashes, SnapshotEntries: x.snapshotEntries}, func(t *testing.T, c *nodetest.Cluster) {
+			harness.Run(t, 3, &nodetest.Options{Env: harness.HideHashes, SnapshotEntries: x.snapshotEntries}, func(t *testing.T, c *nodetest.Cluster) {
 				// reach leaves the given nodes' history in a term that no earlier election can have passed.
 				term := c.Term(1, 0) + 5
 				reach := func(term uint64, nodes ...int) {

@@ -32,15 +32,6 @@ type site struct {
 	raftFS  raftvfs.FS // for the next start; nil means the disk
 }
 
-type withoutHashes struct{ env.Inspector }
-
-func (withoutHashes) Hash(int) (uint64, bool) { return 0, false }
-
-func hideHashes(_ int, e *env.Env) {
-	inspect := e.Inspect
-	e.Inspect = func(inside env.Inspector) { inspect(withoutHashes{inside}) }
-}
-
 // runSite runs f on three nodes. configure may be nil.
 func runSite(t *testing.T, configure func(*node.Config), f func(*testing.T, *site)) {
 	s := &site{root: t.TempDir()}
@@ -54,7 +45,7 @@ func runSite(t *testing.T, configure func(*node.Config), f func(*testing.T, *sit
 		Env: func(i int, e *env.Env) {
 			harness.ShortLogs(i, e)
 			e.FS, e.RaftFS = vfs.Default, s.raftFS
-			hideHashes(i, e)
+			harness.HideHashes(i, e)
 		},
 	}
 	harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {

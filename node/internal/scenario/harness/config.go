@@ -44,3 +44,14 @@ func GrowingCluster(change func(c *node.Config)) *nodetest.Options {
 		}
 	}}
 }
+
+// HideHashes is an Options.Env for a node whose replicas a test makes differ from the others. The cluster's
+// checker would otherwise report the difference whenever it sees them at the same index.
+func HideHashes(_ int, e *env.Env) {
+	inspect := e.Inspect
+	e.Inspect = func(inside env.Inspector) { inspect(withoutHashes{inside}) }
+}
+
+type withoutHashes struct{ env.Inspector }
+
+func (withoutHashes) Hash(int) (uint64, bool) { return 0, false }
