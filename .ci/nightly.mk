@@ -87,9 +87,10 @@ mutants:
 	go run ./bench/chaos/mutants -seed $(SEED)
 
 # The kind "virtual" remains, because replay never switches goroutines between atomic operations.
+# The last command runs its single seed twice, and fails if the runs differ.
 replay:
 	$(deep) node/nodetest/replay
-	go run ./node/nodetest/replay -tags integration -seed $(SEED)-$$(($(SEED) + 199)) -run '^TestOperator$$' ./bench/chaos
+	go run ./node/nodetest/replay -tags integration -seed $$(($(SEED) + 1))-$$(($(SEED) + 199)) -run '^TestOperator$$' ./bench/chaos
 	go run ./node/nodetest/replay -tags integration -seed $(SEED) -run '^TestOperator$$' ./bench/chaos 2>&1 | \
 		awk '{ print } /does not repeat/ { differs = 1 } END { exit differs }'
 
