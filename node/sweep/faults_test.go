@@ -221,6 +221,23 @@ func TestLoop_OutageAtEndOfRound(t *testing.T) {
 	}
 }
 
+// An outage leaves no long backoff if only the listing notices its end, because too few keys have failed for a test.
+func TestLoop_OutageAtEndOfListing(t *testing.T) {
+	for title, shards := range map[string]int{"HoldHasWorked": 1, "OnlyOtherHoldsHaveWorked": 8} {
+		l := sweep.Loop{Every: day, Concurrency: 1}
+		s := setting{Loop: l, nodes: 1, shards: shards, customers: 10, work: 100 * time.Millisecond, paged: true}
+		t.Run(title, func(t *testing.T) {
+			withFleet(t, s, func(t *testing.T, f *fleet) {
+				f.Await("the first key", func() bool { return f.tally(nil).never < s.customers })
+				f.setFault(failing(everything))
+				time.Sleep(10 * time.Minute)
+				f.setFault(nil)
+				f.awaitServed(30*time.Second, nil)
+			})
+		})
+	}
+}
+
 // A shard's only key that is bad causes few calls. If the key is deleted, the loop forgets it.
 func TestLoop_LoneBadKey(t *testing.T) {
 	withFleet(t, setting{Loop: sweep.Loop{Every: day}, nodes: 1, shards: 2, customers: 20, manual: true}, func(t *testing.T, f *fleet) {
