@@ -5,11 +5,13 @@ package sweep_test
 import (
 	"context"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/sweep"
 )
 
@@ -67,8 +69,14 @@ func TestLoop_PageFilters(t *testing.T) {
 
 // A node calls Keys about once for each pass through its keys, even if a pass lasts much longer than Every.
 func TestLoop_LongRoundsShareKeys(t *testing.T) {
+	// Calls of equal length would all end at the same virtual instant, and Go's scheduler would divide the callers
+	// unevenly between the shards.
+	vary := func(ctx context.Context, _ int, _ string) error {
+		syncx.Sleep(ctx, rand.N(100*time.Millisecond))
+		return nil
+	}
 	for title, every := range map[string]time.Duration{"Longer": 20 * time.Second, "MuchLonger": time.Second} {
-		s := setting{Loop: sweep.Loop{Every: every}, nodes: 1, shards: 8, customers: 1000, work: 500 * time.Millisecond}
+		s := setting{Loop: sweep.Loop{Every: every}, nodes: 1, shards: 8, customers: 1000, work: 450 * time.Millisecond, fault: vary}
 		t.Run(title, func(t *testing.T) {
 			withFleet(t, s, func(t *testing.T, f *fleet) {
 				time.Sleep(time.Minute)
