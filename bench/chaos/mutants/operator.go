@@ -28,8 +28,9 @@ func guaranteeMutants() []string {
 
 var (
 	failedSeed = regexp.MustCompile(`replay: seed (\d+) failed`)
-	// finding matches a violation that a check of the lab or of nodetest reports. A panic or a timeout is none.
-	finding = regexp.MustCompile(`(violation of "|invariant broken: ).*`)
+	// finding matches a violation that a check of the lab or of nodetest reports. A node that refuses to start can
+	// notice lost writes before any check does. A panic or a timeout is no violation.
+	finding = regexp.MustCompile(`(violation of "|invariant broken: |missing writes that the node has acknowledged).*`)
 )
 
 // searchAll prints the first seed with which TestOperator finds each mutant. A mutant that it misses is
