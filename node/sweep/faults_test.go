@@ -200,39 +200,32 @@ func TestLoop_OutageAfterListing(t *testing.T) {
 
 // An outage that fails the last keys of a round leaves them no long backoff, whichever call shows its end.
 func TestLoop_OutageAtEndOfRound(t *testing.T) {
+	noKey := func(string) bool { return false }
+	lateKeys := func(key string) bool { return key >= customer(56) && key < customer(78) }
 	for title, test := range map[string]struct {
-		shards, keysLeft int
-		outage           time.Duration // long enough for the tests to raise the backoff of each key to minutes
-		staysBad         func(key string) bool
+		setting
+		keysLeft int
+		down     selector
+		outage   time.Duration // long enough to raise the backoff of each key to minutes
+		staysBad func(key string) bool
 	}{
-		"AnotherHoldSucceeds": {8, 40, 5 * time.Minute, func(string) bool { return false }},
-		"SampleSucceeds":      {1, 20, 40 * time.Minute, func(key string) bool { return key >= customer(56) && key < customer(78) }},
+		"AnotherHoldSucceeds": {setting{shards: 8, customers: 80}, 40, allWork, 5 * time.Minute, noKey},
+		"SampleSucceeds":      {setting{shards: 1, customers: 80}, 20, allWork, 40 * time.Minute, lateKeys},
+		// Here too few keys fail for a test, so only the listing notices the end.
+		"ListingOfHoldThatHasWorked": {setting{shards: 1, customers: 10, paged: true}, 9, everything, 10 * time.Minute, noKey},
+		"ListingOfOtherHolds":        {setting{shards: 8, customers: 10, paged: true}, 9, everything, 10 * time.Minute, noKey},
 	} {
-		s := setting{Loop: sweep.Loop{Every: day, Concurrency: 1}, nodes: 1, shards: test.shards, customers: 80, work: 100 * time.Millisecond}
+		s := test.setting
+		s.Loop = sweep.Loop{Every: day, Concurrency: 1}
+		s.nodes = 1
+		s.work = 100 * time.Millisecond
 		t.Run(title, func(t *testing.T) {
 			withFleet(t, s, func(t *testing.T, f *fleet) {
-				f.Await("most of the round", func() bool { return f.tally(nil).never <= test.keysLeft })
-				f.setFault(failing(allWork))
+				f.Await("the keys before the outage", func() bool { return f.tally(nil).never <= test.keysLeft })
+				f.setFault(failing(test.down))
 				time.Sleep(test.outage)
 				f.setFault(failing(workFor(test.staysBad)))
 				f.awaitServed(30*time.Second, test.staysBad)
-			})
-		})
-	}
-}
-
-// An outage leaves no long backoff if only the listing notices its end, because too few keys have failed for a test.
-func TestLoop_OutageAtEndOfListing(t *testing.T) {
-	for title, shards := range map[string]int{"HoldHasWorked": 1, "OnlyOtherHoldsHaveWorked": 8} {
-		l := sweep.Loop{Every: day, Concurrency: 1}
-		s := setting{Loop: l, nodes: 1, shards: shards, customers: 10, work: 100 * time.Millisecond, paged: true}
-		t.Run(title, func(t *testing.T) {
-			withFleet(t, s, func(t *testing.T, f *fleet) {
-				f.Await("the first key", func() bool { return f.tally(nil).never < s.customers })
-				f.setFault(failing(everything))
-				time.Sleep(10 * time.Minute)
-				f.setFault(nil)
-				f.awaitServed(30*time.Second, nil)
 			})
 		})
 	}
