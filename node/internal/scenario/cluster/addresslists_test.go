@@ -137,9 +137,11 @@ func TestBootstrap_NamesTheCause(t *testing.T) {
 				time.Sleep(time.Minute)
 				for i, want := range x.want {
 					logs[i].Want(t, want)
-					if c.Node(i).Status().Cluster == "" {
-						wantText(t, "Ready", fmt.Sprint(c.Node(i).Ready(harness.Within(t, time.Second))), want)
-					}
+					// A node with a wrong address comes and goes in gossip, and the reason follows one attempt later.
+					c.Await("Ready to name "+want, func() bool {
+						err := c.Node(i).Ready(harness.Within(t, time.Second))
+						return c.Node(i).Status().Cluster != "" || strings.Contains(fmt.Sprint(err), want)
+					})
 				}
 				fixed = true
 				c.Heal()
@@ -149,6 +151,52 @@ func TestBootstrap_NamesTheCause(t *testing.T) {
 			})
 		})
 	}
+}
+
+// gossipOnly is a transport that cannot call the node at addr, although gossip reaches that node.
+type gossipOnly struct {
+	transport.Transport
+	addr string
+}
+
+func (g gossipOnly) Dial(ctx context.Context, p transport.Proto, addr string) (net.Conn, error) {
+	if p == transport.RPC && addr == g.addr {
+		return nil, errors.New("connection refused")
+	}
+	return g.Transport.Dial(ctx, p, addr)
+}
+
+func (g gossipOnly) AcceptContext(ctx context.Context, p transport.Proto) (net.Conn, error) {
+	return transport.AcceptContext(ctx, g.Transport, p)
+}
+
+// Each node names the address of a peer that blocks the bootstrap while it is alive in gossip,
+// whichever node is the proposer.
+func TestBootstrap_NamesUnreachablePeer(t *testing.T) {
+	harness.InBubble(t, func(t *testing.T) {
+		const unreachable = "127.0.0.77:7400"
+		var logs [3]harness.Log
+		c := nodetest.New(t, 3, &nodetest.Options{Config: func(i int, c *node.Config) {
+			c.Logger = logs[i].Logger(hclog.Warn)
+			if i == 2 {
+				c.Bind = unreachable
+			}
+		}, Env: func(_ int, e *env.Env) {
+			listen := e.Listen
+			e.Listen = func(bind, advertise string, log hclog.Logger) (transport.Transport, error) {
+				inner, err := listen(bind, advertise, log)
+				return gossipOnly{inner, unreachable}, err
+			}
+		}})
+		time.Sleep(time.Minute)
+		for i := range 2 {
+			logs[i].Want(t, unreachable)
+			wantText(t, "Ready", fmt.Sprint(c.Node(i).Ready(harness.Within(t, time.Second))), unreachable)
+		}
+		for i := range 3 {
+			c.Close(i)
+		}
+	})
 }
 
 // A node on loopback without Insecure never joins another machine by name, whether the name
