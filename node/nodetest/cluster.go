@@ -120,6 +120,41 @@ func (c *Cluster) grow() *member {
 	return m
 }
 
+// SkipTo lets virtual time pass until t, at almost no cost in real time. It closes all nodes, sleeps,
+// and restarts the nodes that were running. It then calls start, unless that is nil, with each new
+// node. start should start the service under test and return, as the cluster is not ready yet.
+//
+// The service sees an outage of all nodes that ends at t. It loses its locks, its sessions and all
+// that a node keeps in memory. Goroutines of the service that still use timers make the sleep slow.
+//
+// SkipTo fails the test if t has passed, or if a node is paused or has a stalled disk.
+func (c *Cluster) SkipTo(t time.Time, start func(*node.Node)) {
+	c.t.Helper()
+	if now := time.Now(); t.Before(now) {
+		c.t.Fatalf("skip to %v: the virtual time is already %v", t, now.In(t.Location()))
+	}
+	var running []*member
+	for _, m := range c.all() {
+		if m.holds() && m.disk.hangs() {
+			c.t.Fatalf("skip to %v: node %d cannot close, because it is paused or its disk is stalled", t, m.i)
+		}
+		if m.up() != nil {
+			running = append(running, m)
+		}
+	}
+	c.checks.checkHealth() // A failure of a node cannot be seen once the node is closed.
+	c.closeAll()
+	time.Sleep(time.Until(t))
+	for _, m := range running {
+		c.Restart(m.i)
+	}
+	if start != nil {
+		for _, m := range running {
+			start(m.running())
+		}
+	}
+}
+
 // Node returns node i, or nil while it is down. A node that the service under test has closed is
 // still returned until it is restarted.
 func (c *Cluster) Node(i int) *node.Node { return c.member(i).running() }
