@@ -1,6 +1,7 @@
 package limit_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -28,6 +29,44 @@ func TestLimiter_SmallerBurst(t *testing.T) {
 		time.Sleep(70 * time.Second) // The new bucket must survive a sweep, although it is full.
 		wantAllow(t, l, "acme", 10, true, 0)
 		wantAllow(t, l, "acme", 1, false, 0)
+	})
+}
+
+// waitFor calls Wait again and again for a time, and returns the number of tokens that it got.
+func waitFor(ctx context.Context, l *limit.Limiter, d time.Duration) (tokens int) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer time.AfterFunc(d, cancel).Stop()
+	for l.Wait(ctx, "acme", 1) == nil {
+		tokens++
+	}
+	return tokens
+}
+
+// After a change of the rate, Wait sleeps between its requests and follows the new rate. A Wait that did not sleep
+// would stop virtual time on the owner, and hang this test.
+func TestLimiter_Wait_ChangedRate(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		owner := c.Node(c.AwaitOwner(c.Node(0).Shard("acme").ID()))
+		for _, count := range []int{10, 2, 100, 1} {
+			l := limiter(t, owner, limit.Rate{Count: count, Per: time.Second, Burst: 1}, nil)
+			if got, want := waitFor(t.Context(), l, 5*time.Second), 5*count; got < want-count/10-1 || got > want+2 {
+				t.Errorf("%d a second: got %d tokens in 5s, want about %d", count, got, want)
+			}
+		}
+	})
+}
+
+// While a lower rate is rolled out, the nodes with the old rate do not starve the nodes with the new rate.
+func TestLimiter_Wait_TwoRates(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		high := limiter(t, c.Node(0), limit.Rate{Count: 10, Per: time.Second, Burst: 1}, nil)
+		low := limiter(t, c.Node(1), limit.Rate{Count: 2, Per: time.Second, Burst: 1}, nil)
+		highTokens := make(chan int)
+		go func() { highTokens <- waitFor(t.Context(), high, 10*time.Second) }() // stops after 10 s
+		gotLow := waitFor(t.Context(), low, 10*time.Second)
+		if gotHigh := <-highTokens; gotLow < 10 || gotHigh < 10 || gotLow+gotHigh > 101 {
+			t.Errorf("got %d tokens at the low rate and %d at the high rate, want at least 10 each and at most 101 in all", gotLow, gotHigh)
+		}
 	})
 }
 

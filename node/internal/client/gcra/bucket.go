@@ -65,21 +65,20 @@ func (b Bucket) Valid(now time.Duration) bool {
 // Take takes n tokens if they are available now, or will be within the time ahead. It returns the
 // bucket's next state. The time must not be before b.Since.
 //
-// A caller that gets tokens sets the bucket's rate. Other callers may only raise the rate, because
-// the tokens that were taken at a high rate could block a key almost forever at a low one.
+// The decision and the result both use the higher of r and the bucket's rate, because the tokens that
+// were taken at a high rate could block a key almost forever at a low rate. Only [Table.Take] lowers a rate.
 func (b Bucket) Take(r Rate, n int64, now, ahead time.Duration) (next Bucket, ok bool) {
 	if b.FullAt() <= now {
 		return Bucket{Used: n, Since: now, Count: r.Count, Per: r.Per}, true
 	}
-	next = b.rebase(r, now)
-	if n > 0 && next.Delay(r.Burst, n, now) <= ahead {
-		next.Used += n
-		return next, true
+	if count, _ := mulDiv(r.Count, int64(b.Per), int64(r.Per)); count >= b.Count {
+		b = b.rebase(r, now)
 	}
-	if count, _ := mulDiv(r.Count, int64(b.Per), int64(r.Per)); count < b.Count {
-		next = b
+	if n > 0 && b.Delay(r.Burst, n, now) > ahead {
+		return b, false
 	}
-	return next, n == 0
+	b.Used += n
+	return b, true
 }
 
 // rebase returns a bucket that lacks the same tokens as b at now, and refills at r. It moves Since

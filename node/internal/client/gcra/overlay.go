@@ -20,7 +20,7 @@ type overlay struct {
 }
 
 // Take is Bucket.Take for a bucket that the table has. It returns the bucket that decided. No caller
-// may reserve tokens further ahead than maxAhead.
+// may reserve tokens further ahead than maxAhead. A caller that gets tokens sets the bucket's rate.
 func (t *Table) Take(id ID, r Rate, n int64, now, ahead, maxAhead time.Duration) (decided Bucket, ok bool) {
 	shared := t.buckets[id]
 	if len(t.overlays) > 0 && shared.FullAt() <= now {
@@ -28,6 +28,13 @@ func (t *Table) Take(id ID, r Rate, n int64, now, ahead, maxAhead time.Duration)
 	}
 	shared, ok = shared.Take(r, n, now, ahead)
 	decided = shared
+	if ok && n > 0 {
+		shared = shared.rebase(r, now)
+		// Reserved tokens stay due at the rate that granted them. A lower rate could delay them beyond maxAhead.
+		if decided.Delay(r.Burst, 0, now) == 0 {
+			decided = shared
+		}
+	}
 	var own *overlay
 	if !ok || n == 0 {
 		own = t.soonerOverlay(id, shared, r, max(n, 1), now, maxAhead)
