@@ -3,6 +3,7 @@
 package cluster_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -93,8 +94,11 @@ type misadvertised struct {
 
 func (m misadvertised) Addr() string { return m.addr }
 
-func (m misadvertised) AcceptContext(ctx context.Context, p transport.Proto) (net.Conn, error) {
-	return transport.AcceptContext(ctx, m.Transport, p)
+// misadvertise makes a node tell its peers Config.Advertise, which the simulated network ignores.
+func misadvertise(_ int, e *env.Env) {
+	wrapTransport(e, func(inner transport.Transport, advertise string) transport.Transport {
+		return misadvertised{inner, cmp.Or(advertise, inner.Addr())}
+	})
 }
 
 // When no cluster forms because of an address, the nodes name the likely cause.
@@ -121,16 +125,7 @@ func TestBootstrap_NamesTheCause(t *testing.T) {
 					if !fixed {
 						x.change(i, c)
 					}
-				}, Env: func(_ int, e *env.Env) {
-					listen := e.Listen
-					e.Listen = func(bind, advertise string, log hclog.Logger) (transport.Transport, error) {
-						inner, err := listen(bind, advertise, log)
-						if err == nil && advertise != "" {
-							inner = misadvertised{inner, advertise}
-						}
-						return inner, err
-					}
-				}})
+				}, Env: misadvertise})
 				if name == "WrongAdvertise" { // Node 2 could otherwise complete the plan by its own calls.
 					c.PartitionOneWay(2, 1)
 				}
@@ -153,41 +148,20 @@ func TestBootstrap_NamesTheCause(t *testing.T) {
 	}
 }
 
-// gossipOnly is a transport that cannot call the node at addr, although gossip reaches that node.
-type gossipOnly struct {
-	transport.Transport
-	addr string
-}
-
-func (g gossipOnly) Dial(ctx context.Context, p transport.Proto, addr string) (net.Conn, error) {
-	if p == transport.RPC && addr == g.addr {
-		return nil, errors.New("connection refused")
-	}
-	return g.Transport.Dial(ctx, p, addr)
-}
-
-func (g gossipOnly) AcceptContext(ctx context.Context, p transport.Proto) (net.Conn, error) {
-	return transport.AcceptContext(ctx, g.Transport, p)
-}
-
 // Each node names the address of a peer that blocks the bootstrap while it is alive in gossip,
 // whichever node is the proposer.
 func TestBootstrap_NamesUnreachablePeer(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		const unreachable = "127.0.0.77:7400"
+		var wall firewall
+		wall.block(func(p transport.Proto, _, to string) bool { return p == transport.RPC && to == unreachable })
 		var logs [3]harness.Log
 		c := nodetest.New(t, 3, &nodetest.Options{Config: func(i int, c *node.Config) {
 			c.Logger = logs[i].Logger(hclog.Warn)
 			if i == 2 {
 				c.Bind = unreachable
 			}
-		}, Env: func(_ int, e *env.Env) {
-			listen := e.Listen
-			e.Listen = func(bind, advertise string, log hclog.Logger) (transport.Transport, error) {
-				inner, err := listen(bind, advertise, log)
-				return gossipOnly{inner, unreachable}, err
-			}
-		}})
+		}, Env: wall.install})
 		time.Sleep(time.Minute)
 		for i := range 2 {
 			logs[i].Want(t, unreachable)

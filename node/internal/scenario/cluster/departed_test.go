@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
@@ -36,19 +34,13 @@ func (t dialCountingTransport) Dial(ctx context.Context, p transport.Proto, addr
 	return t.Transport.Dial(ctx, p, addr)
 }
 
-func (t dialCountingTransport) AcceptContext(ctx context.Context, p transport.Proto) (net.Conn, error) {
-	return transport.AcceptContext(ctx, t.Transport, p)
-}
-
 func (d *dialCounter) install(i int, e *env.Env) {
 	if i != 0 {
 		return
 	}
-	listen := e.Listen
-	e.Listen = func(bind, advertise string, log hclog.Logger) (transport.Transport, error) {
-		inner, err := listen(bind, advertise, log)
-		return dialCountingTransport{inner, d}, err
-	}
+	wrapTransport(e, func(inner transport.Transport, _ string) transport.Transport {
+		return dialCountingTransport{inner, d}
+	})
 }
 
 // wantAtMost checks the number of dials of each address during the next period.

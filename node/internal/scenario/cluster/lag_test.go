@@ -14,8 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
@@ -26,12 +24,13 @@ import (
 // A firewall breaks TCP connections and lets UDP pass.
 type firewall struct {
 	mu      sync.Mutex // guards the fields below
-	blocked func(from, to string) bool
+	blocked func(p transport.Proto, from, to string) bool
 	conns   []dialed
 }
 
 type dialed struct {
 	net.Conn
+	proto    transport.Proto
 	from, to string
 }
 
@@ -41,27 +40,24 @@ type firewalled struct {
 }
 
 func (f *firewall) install(_ int, e *env.Env) {
-	listen := e.Listen
-	e.Listen = func(bind, advertise string, log hclog.Logger) (transport.Transport, error) {
-		inner, err := listen(bind, advertise, log)
-		return firewalled{inner, f}, err
-	}
+	wrapTransport(e, func(inner transport.Transport, _ string) transport.Transport { return firewalled{inner, f} })
 }
 
 // block replaces the rule. Nil blocks nothing.
-func (f *firewall) block(rule func(from, to string) bool) {
+func (f *firewall) block(rule func(p transport.Proto, from, to string) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.blocked = rule
 	for _, c := range f.conns {
-		if rule != nil && rule(c.from, c.to) {
+		if rule != nil && rule(c.proto, c.from, c.to) {
 			_ = c.Close()
 		}
 	}
 }
 
-func (t firewalled) AcceptContext(ctx context.Context, p transport.Proto) (net.Conn, error) {
-	return transport.AcceptContext(ctx, t.Transport, p)
+// isolate blocks all connections from and to an address.
+func (f *firewall) isolate(addr string) {
+	f.block(func(_ transport.Proto, from, to string) bool { return from == addr || to == addr })
 }
 
 func (t firewalled) Dial(ctx context.Context, p transport.Proto, addr string) (net.Conn, error) {
@@ -71,11 +67,11 @@ func (t firewalled) Dial(ctx context.Context, p transport.Proto, addr string) (n
 	}
 	t.wall.mu.Lock()
 	defer t.wall.mu.Unlock()
-	if t.wall.blocked != nil && t.wall.blocked(t.Addr(), addr) {
+	if t.wall.blocked != nil && t.wall.blocked(p, t.Addr(), addr) {
 		_ = c.Close()
 		return nil, syscall.EHOSTUNREACH
 	}
-	t.wall.conns = append(t.wall.conns, dialed{c, t.Addr(), addr})
+	t.wall.conns = append(t.wall.conns, dialed{c, p, t.Addr(), addr})
 	return c, nil
 }
 
@@ -119,7 +115,9 @@ func TestHealth_LostTCP(t *testing.T) {
 			harness.Run(t, x.nodes, &nodetest.Options{Shards: 2, Replicas: x.nodes, Env: wall.install}, func(t *testing.T, c *nodetest.Cluster) {
 				c.AwaitSettled()
 				victim := c.Addr(2)
-				wall.block(func(from, to string) bool { return x.inbound && to == victim || x.outbound && from == victim })
+				wall.block(func(_ transport.Proto, from, to string) bool {
+					return x.inbound && to == victim || x.outbound && from == victim
+				})
 				for _, wait := range []time.Duration{5 * time.Second, 25 * time.Second} {
 					time.Sleep(wait)
 					wantLagging(t, c.Node(0), "node-2", x.nodes/2-1)
@@ -146,7 +144,7 @@ func TestPlanner_ReplacesLaggingReplicas(t *testing.T) {
 	harness.Run(t, 4, o, func(t *testing.T, c *nodetest.Cluster) {
 		c.AwaitSettled()
 		victim, before := c.Addr(2), harness.ReplicaSets(c.Node(0))
-		wall.block(func(from, to string) bool { return from == victim || to == victim })
+		wall.isolate(victim)
 		defer wall.block(nil)
 		time.Sleep(35 * time.Second)
 		if got := harness.ReplicaSets(c.Node(0)); got != before {

@@ -3,8 +3,6 @@
 package cluster_test
 
 import (
-	"context"
-	"net"
 	"testing"
 	"time"
 
@@ -42,20 +40,12 @@ type noUDP struct{ transport.Transport }
 
 func (noUDP) WriteTo([]byte, string) error { return nil }
 
-func (n noUDP) AcceptContext(ctx context.Context, p transport.Proto) (net.Conn, error) {
-	return transport.AcceptContext(ctx, n.Transport, p)
-}
-
 // A lasting problem is logged about once a minute, with a count, and once more when the node stops.
 func TestLog_RepeatsAreLimited(t *testing.T) {
 	var log harness.Log
 	o := logOfNode0(&log, hclog.Warn)
 	o.Env = func(_ int, e *env.Env) {
-		listen := e.Listen
-		e.Listen = func(bind, advertise string, l hclog.Logger) (transport.Transport, error) {
-			t, err := listen(bind, advertise, l)
-			return noUDP{t}, err
-		}
+		wrapTransport(e, func(inner transport.Transport, _ string) transport.Transport { return noUDP{inner} })
 	}
 	harness.Run(t, 2, o, func(t *testing.T, c *nodetest.Cluster) {
 		time.Sleep(30 * time.Second)

@@ -112,7 +112,7 @@ func TestSetReplicas_DropsLaggingReplicas(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Shards: 2, Env: wall.install}, func(t *testing.T, c *nodetest.Cluster) {
 		c.AwaitSettled()
 		victim := c.Addr(2)
-		wall.block(func(from, to string) bool { return from == victim || to == victim })
+		wall.isolate(victim)
 		defer wall.block(nil)
 		time.Sleep(15 * time.Second)
 		mustSetReplicas(t, c.Node(0), 1)
