@@ -20,8 +20,8 @@ import (
 	"github.com/oarlock/oarlock/node/entity"
 )
 
-// The workloads in this file are plain code that is right only because of the library's defaults. Release
-// 0.10.0 lacks those defaults, so they are not in package workload.
+// The workloads in this file are plain code that is right only because of the library's defaults. They
+// report violations directly to the test, so they are not in package workload.
 
 // checkClockBase checks that the cluster's tokens exceed those of any cluster that was lost before it began.
 func checkClockBase(t *testing.T, began time.Time, h history.Events) {

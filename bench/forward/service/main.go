@@ -1,5 +1,5 @@
 // Command service is the program that bench/forward measures and rolls out. It uses only the API of
-// release 0.10.0, so that it can also be built against that release.
+// the previous release, so that it can also be built against that release.
 package main
 
 import (

@@ -10,8 +10,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 )
 
-// Whatever is quoted is hidden, except the names that come from the program. The inputs with keys are
-// texts that release 0.10.0 sends.
+// Whatever is quoted is hidden, except the names that come from the program.
 func TestRedact(t *testing.T) {
 	const key = "ada\" \\ pool \"x\"\n\xff"
 	for _, c := range []struct{ format, want string }{

@@ -48,6 +48,7 @@ type acknowledged struct {
 	Paused   pausedTasks     // nil before release 0.6.0
 	Moves    shardMoves      // nil before release 0.7.0
 	Verified time.Time       // zero before release 0.8.0
+	Loop     *pausedLoop     // nil before release 0.11.0
 	Killed   time.Time       // zero for release 0.1.0
 }
 
@@ -89,6 +90,7 @@ func TestWriteGoldenCluster(t *testing.T) {
 	acked.Moves = awaitMoves(t, c)
 	put(limitsKey, storedLimits)
 	acked.Verified = verifyAll(t, c, 0, goldenShards)
+	acked.Loop = writeLoop(t, c)
 	acked.LockToken = c.Must(1, protocol.Request{Op: "lock", Key: heldLock, Value: "note"}).Number
 	c.Must(0, protocol.Request{Op: "put", Key: expiringKey, TTL: goldenTTL})
 	acked.Packages = writePackages(t, c)

@@ -21,7 +21,6 @@ func TestMixed_DefaultBase_Rollback(t *testing.T) {
 	load, lastID := c.StartLoad(), began
 	for round, binary := range []string{old, tree} {
 		for i := range c.Len() {
-			// The first ID comes from the working tree, because the previous release would start at 1.
 			id := c.Must(i, protocol.Request{Op: "id", Key: "orders", Count: 1}).Number
 			if id <= lastID {
 				t.Errorf("node %d: got the ID %d after %d", i, id, lastID)
@@ -37,20 +36,22 @@ func TestMixed_DefaultBase_Rollback(t *testing.T) {
 	load.Verify()
 }
 
-// The previous release accepts no default base, so a cluster that it helps to bootstrap begins at 1.
+// A cluster that the previous release helps to bootstrap also begins at the clock's microseconds.
 func TestMixed_DefaultBase_Bootstrap(t *testing.T) {
 	rig.Require(t)
 	tree, old := rig.BuildTree(t), rig.BuildRelease(t)
 	// The node with the lowest UUID proposes. With two clusters, each release is likely to propose once.
 	for _, binaries := range [][]string{{tree, tree, old}, {old, old, tree}} {
+		began := uint64(time.Now().UnixMicro())
 		c := rig.Stopped(t, len(binaries))
 		for i, binary := range binaries {
 			c.Start(i, binary, rig.Config{"Shards": 1})
 		}
 		c.AwaitReady()
 		for i := range c.Len() {
-			if base := c.Must(i, protocol.Request{Op: "base", Key: "k"}).Number; base != 0 {
-				t.Errorf("node %d: got the base %d, want 0", i, base)
+			base := c.Must(i, protocol.Request{Op: "base", Key: "k"}).Number
+			if base < began || base > uint64(time.Now().UnixMicro()) {
+				t.Errorf("node %d: got the base %d, want one between %d and the clock", i, base, began)
 			}
 		}
 		for i := range c.Len() {

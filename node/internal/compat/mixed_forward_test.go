@@ -18,23 +18,14 @@ import (
 )
 
 // Three processes roll from the previous release to the working tree and back under forwarded writes.
-// No request fails or runs twice. That also holds for a program that drops its "http" tag in the upgrade,
-// provided that it already serves ForwardListener with a server from ConfigureServer.
+// No request fails or runs twice.
 func TestMixed_Forward(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
 	release, tree := rig.BuildRelease(t), rig.BuildTree(t)
-	for name, releaseConfig := range map[string]rig.Config{
-		"ClusterPort": nil,
-		"DroppedTag":  {"Tags": map[string]string{"http": "the worker fills in its address"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			f := startForwarding(t, rig.New(t, 3, release, releaseConfig))
-			f.roll(tree, nil)
-			f.roll(release, releaseConfig)
-		})
-	}
+	f := startForwarding(t, rig.New(t, 3, release, nil))
+	f.roll(tree)
+	f.roll(release)
 }
 
 // A forwardLoad sends writes through all nodes that serve, as a load balancer does.
@@ -63,14 +54,14 @@ func startForwarding(t *testing.T, c *rig.Cluster) *forwardLoad {
 }
 
 // roll restarts the nodes one at a time. After each restart, every node must forward to every other.
-func (f *forwardLoad) roll(binary string, config rig.Config) {
+func (f *forwardLoad) roll(binary string) {
 	for i := range f.c.Len() {
 		f.mu.Lock()
 		delete(f.addrs, i)
 		f.mu.Unlock()
 		f.awaitAllRoutes() // The load balancer's delay: requests for node i have arrived by now.
 		f.c.Stop(i)
-		f.c.Start(i, binary, config)
+		f.c.Start(i, binary, nil)
 		f.admit(i)
 		f.awaitAllRoutes()
 	}

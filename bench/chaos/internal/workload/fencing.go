@@ -8,18 +8,9 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-type withShard interface{ Shard() *node.Shard }
-
-// fencesByDefault reports whether the library fences the writes of plain code. The workloads are also
-// compiled against release 0.10.0, which needs Guarded.
-func fencesByDefault() bool {
-	_, ok := any(&node.Lock{}).(withShard)
-	return ok
-}
-
 // fenced returns the view through which a program would write under h, which is a hold in the shard.
 func (c *Client) fenced(shard int, h node.Hold) *node.Shard {
-	if holder, ok := h.(withShard); ok && fencesByDefault() {
+	if holder, ok := h.(interface{ Shard() *node.Shard }); ok {
 		return holder.Shard()
 	}
 	return c.N.ShardAt(shard).Guarded(h)
@@ -28,7 +19,7 @@ func (c *Client) fenced(shard int, h node.Hold) *node.Shard {
 // writeIfLost writes to another shard through a plain handle, if the clock says that h is lost. held
 // ends with h. After a pause, the write races with the timer that ends held.
 func (c *Client) writeIfLost(held context.Context, name string, shard int, h node.Hold) {
-	if !fencesByDefault() || !errors.Is(h.Check(), node.ErrLost) {
+	if !errors.Is(h.Check(), node.ErrLost) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(held, callTimeout)

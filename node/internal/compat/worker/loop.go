@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"strings"
 	"time"
 
@@ -9,6 +11,19 @@ import (
 	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
 	"github.com/oarlock/oarlock/node/sweep"
 )
+
+// loop executes an operation on the loop that the request's key names.
+func loop(ctx context.Context, n *node.Node, q protocol.Request) (r protocol.Reply, err error) {
+	switch q.Op {
+	case "loop":
+		return r, runLoop(n, q)
+	case "scheduled-loop":
+		return r, runScheduledLoop(n, q)
+	case "pause-loop":
+		return r, sweep.Pause(ctx, n, q.Key)
+	}
+	return asJSON(sweep.Get(ctx, n, q.Key))
+}
 
 // runLoop slowly visits the keys in the request's value, and counts the visits in a record for each key. The
 // rounds are ten years apart.
@@ -18,6 +33,30 @@ func runLoop(n *node.Node, q protocol.Request) error {
 	l.Do = func(ctx context.Context, p sweep.Part, key string) error {
 		time.Sleep(50 * time.Millisecond)
 		_, err := p.Shard().Guarded(p).Add(ctx, key, 1)
+		return err
+	}
+	background(q, func(ctx context.Context) error { return l.Run(ctx, n) })
+	return nil
+}
+
+// runScheduledLoop runs the protocol.ScheduledLoop in the request's value. The record with the loop's name has the
+// latest finished round as JSON.
+func runScheduledLoop(n *node.Node, q protocol.Request) error {
+	var spec protocol.ScheduledLoop
+	if err := json.Unmarshal([]byte(q.Value), &spec); err != nil {
+		return err
+	}
+	l := sweep.Loop{Name: q.Key, Schedule: spec.Due}
+	l.Keys = func(context.Context) ([]string, error) { return spec.Keys, nil }
+	l.Do = func(_ context.Context, p sweep.Part, key string) error {
+		if first, fails := spec.FailsFrom[key]; fails && !p.Round().Before(first) {
+			return errors.New("the key fails as requested")
+		}
+		return nil
+	}
+	l.Finished = func(ctx context.Context, s sweep.Status) error {
+		round, _ := json.Marshal(s.Round) // A due time always encodes.
+		_, err := n.Shard(q.Key).Put(ctx, q.Key, round, nil)
 		return err
 	}
 	background(q, func(ctx context.Context) error { return l.Run(ctx, n) })

@@ -44,7 +44,7 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 	case "ready":
 		return r, n.Ready(ctx)
 	case "serve-http":
-		return w.web.serve(n), nil
+		return w.web.serve(n)
 	case "shutdown":
 		return r, w.web.shutdown(ctx, n)
 	case "status":
@@ -77,8 +77,8 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 		answer := httptest.NewRecorder()
 		n.Handler().ServeHTTP(answer, httptest.NewRequestWithContext(ctx, http.MethodGet, "/readyz", nil))
 		return protocol.Reply{Number: uint64(answer.Code), Value: answer.Body.String()}, nil
-	case "loop":
-		return r, runLoop(n, q)
+	case "loop", "scheduled-loop", "pause-loop", "loop-status":
+		return loop(ctx, n, q)
 	case "watch", "watched":
 		return w.watches.do(n, q)
 	case "sync-tasks":
@@ -109,9 +109,6 @@ func (w *worker) open(ctx context.Context, config []byte) (r protocol.Reply, err
 		if err != nil {
 			return r, err
 		}
-	}
-	if err := w.web.listen(c.Config); err != nil {
-		return r, err
 	}
 	n, err := openNode(ctx, c.Config)
 	if err != nil {

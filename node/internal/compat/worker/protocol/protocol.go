@@ -59,6 +59,27 @@ type Limits struct {
 // DefaultLimits returns the values of the fields that a record lacks.
 func DefaultLimits() Limits { return Limits{Rate: 10, Burst: 20, Plans: map[string]int{"free": 1}} }
 
+// A ScheduledLoop is the value of the request "scheduled-loop".
+type ScheduledLoop struct {
+	Due  DueTimes
+	Keys []string
+	// FailsFrom has the keys that fail, each with the first round in which the key fails.
+	FailsFrom map[string]time.Time
+}
+
+// DueTimes is a cron.Schedule that lists its due times in ascending order.
+type DueTimes []time.Time
+
+// Next returns the first due time that is later than after, or the zero time if there is none.
+func (d DueTimes) Next(after time.Time) time.Time {
+	for _, due := range d {
+		if due.After(after) {
+			return due
+		}
+	}
+	return time.Time{}
+}
+
 // A Kind classifies an error.
 type Kind string
 
