@@ -6,17 +6,8 @@ import (
 	"testing"
 )
 
-// An advisory field reaches the peers if the record has room, and never makes a record too large.
-func TestRecord_AdvisoryFields(t *testing.T) {
-	for name, field := range map[string]func(*versionedRecord) *bool{
-		"DrainAbandoned":  func(r *versionedRecord) *bool { return &r.DrainAbandoned },
-		"KeepsSuccessors": func(r *versionedRecord) *bool { return &r.KeepsSuccessors },
-	} {
-		t.Run(name, func(t *testing.T) { wantAdvisory(t, field) })
-	}
-}
-
-func wantAdvisory(t *testing.T, field func(*versionedRecord) *bool) {
+// DrainAbandoned reaches the peers if the record has room, and never makes a record too large.
+func TestRecord_DrainAbandoned(t *testing.T) {
 	var kept, dropped bool
 	for size := range maxRecord {
 		rec := fullRecord()
@@ -26,7 +17,7 @@ func wantAdvisory(t *testing.T, field func(*versionedRecord) *bool) {
 		if _, err := encodeRecord(rec); err != nil {
 			break
 		}
-		*field(&rec) = true
+		rec.DrainAbandoned = true
 		b, err := encodeRecord(rec)
 		if err != nil {
 			t.Fatalf("with %d bytes of tags: %v", size, err)
@@ -35,7 +26,7 @@ func wantAdvisory(t *testing.T, field func(*versionedRecord) *bool) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		kept, dropped = kept || *field(&got), dropped || !*field(&got)
+		kept, dropped = kept || got.DrainAbandoned, dropped || !got.DrainAbandoned
 	}
 	if !kept || !dropped {
 		t.Errorf("got kept = %v and dropped = %v, want both at some size", kept, dropped)

@@ -27,7 +27,7 @@ func TestRecord_Encode(t *testing.T) {
 	// All fields survive a round trip.
 	t.Run("RoundTrip", func(t *testing.T) {
 		noRoom, noLimit := fullRecord(), fullRecord()
-		noRoom.Room, noLimit.Room, noLimit.KeepsSuccessors = 0, -1, true
+		noRoom.Room, noLimit.Room = 0, -1
 		for _, want := range []versionedRecord{fullRecord(), noRoom, noLimit, {Record: record(1, addrOf(1)), revision: 1}} {
 			b, err := encodeRecord(want)
 			if err != nil {

@@ -82,7 +82,6 @@ func badConfigs() []badConfig {
 		{"Tags", func(c *Config) {
 			c.Tags = map[string]string{"k": strings.Repeat("v", 250), "l": strings.Repeat("v", 250)}
 		}, "bytes", "at most 400"},
-		{"Tags", func(c *Config) { c.Tags = map[string]string{"http": ":8080"} }, `"http"`, "ConfigureServer"},
 		{"MaxFormat", func(c *Config) { c.MaxFormat = 5 }, "5", "at least 6"},
 		{"Tags", func(c *Config) { c.Tags = manyTags(65) }, "65", "at most 64"},
 		{"Secret", func(c *Config) { c.Secret = []byte("0123456789abcdef") }, "(set)", "at least 32"},

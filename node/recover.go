@@ -134,8 +134,8 @@ func (n *Node) withRecovery(ctx context.Context, f func(context.Context, *recove
 }
 
 // Base returns the number above which the shard's tokens and revisions have continued since its
-// bootstrap, or its last restore or recovery. It is zero if they began at 1, as with release 0.10.0.
-// A counter that must never repeat can jump to that number.
+// bootstrap, or its last restore or recovery. It is zero if they began at 1, as in a cluster that a release
+// before 0.11.0 has bootstrapped. A counter that must never repeat can jump to that number.
 // Base asks the shard's owner, and its errors are those of [Shard.Get].
 func (s *Shard) Base(ctx context.Context) (Token, error) {
 	ctx, end, err := callctx.Begin(ctx, s.n.rt, true)

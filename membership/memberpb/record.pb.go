@@ -118,7 +118,7 @@ type Record struct {
 	Release         string `protobuf:"bytes,34,opt,name=release,proto3" json:"release,omitempty"`                                         // the name of the program's release; left out early
 	DrainAbandoned  bool   `protobuf:"varint,35,opt,name=drain_abandoned,json=drainAbandoned,proto3" json:"drain_abandoned,omitempty"`    // with drains: nobody waits for the drain, and it makes no progress
 	SteadyWorker    bool   `protobuf:"varint,36,opt,name=steady_worker,json=steadyWorker,proto3" json:"steady_worker,omitempty"`          // a call of Own by the program has run for a minute
-	KeepsSuccessors bool   `protobuf:"varint,37,opt,name=keeps_successors,json=keepsSuccessors,proto3" json:"keeps_successors,omitempty"` // its planner keeps the replicas that spread successors; the first field to be left out
+	KeepsSuccessors bool   `protobuf:"varint,37,opt,name=keeps_successors,json=keepsSuccessors,proto3" json:"keeps_successors,omitempty"` // unused
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }

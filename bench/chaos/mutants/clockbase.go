@@ -18,7 +18,7 @@ func clockBaseMutants() []mutant {
 		to:   "dates[0]",
 	}, {
 		name: "plan-overrides-clock-setting", pkg: bootstrap,
-		testPkg: scenarios, run: "TestTokensFromClock_MixedSettings", check: "want no cluster",
+		testPkg: bootstrap, run: "TestBootstrapper_AcceptsBase", check: "got acceptance true",
 		from: "long == b.rt.Config.TokensFromClock",
 		to:   "long || !long",
 	}, {

@@ -13,8 +13,7 @@ func (c *Coordinator) Volunteer(work func() string) (withdraw func()) {
 	return func() { c.volunteered.Delete(&work) }
 }
 
-// AnyVolunteers reports whether a node that stays confirms that it can take the work over. A node of
-// release 0.10.0 never does.
+// AnyVolunteers reports whether a node that stays confirms that it can take the work over.
 func (c *Coordinator) AnyVolunteers(ctx context.Context, work string) bool {
 	var nodes []string
 	for _, m := range c.peers.Gossip.Select(func(m membership.Member) bool { return !m.Leaves }) {

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
@@ -206,9 +205,6 @@ func TestLayout_WebAndWorkers(t *testing.T) {
 func TestLayout_ThreeWorkersAndWebNode(t *testing.T) {
 	const neighbour, owner, other, web = 0, 1, 2, 3
 	runLayout(t, layout{zones: "ABCa", shards: 6}, func(t *testing.T, s *service) {
-		if !bridge.Of(s.Node(web)).Gossip.Self().KeepsSuccessors {
-			t.Error("got a record without KeepsSuccessors, which release 0.10.0 reads")
-		}
 		time.Sleep(10 * time.Second)
 		var owned []int
 		for shard := 1; shard <= s.shards; shard++ {

@@ -3,11 +3,10 @@ package mux
 // A Reason says why the peer has canceled or ended a stream.
 type Reason byte
 
-// The reasons for Cancel are part of the protocol.
+// The reasons for Cancel are part of the protocol. The number 2 was in use up to release 0.10.0.
 const (
 	Unspecified Reason = 0 // the peer has sent a reason that this release does not know
 	InputEnded  Reason = 1 // the client has closed its side of the connection
-	Expired     Reason = 2 // the request's deadline has passed; only release 0.10.0 sends this
 	Withdrawn   Reason = 3 // the peer's program has canceled the request, or an HTTP/2 client has
 )
 

@@ -65,7 +65,7 @@ func (c *canceler) notify(reason mux.Reason) {
 		defer c.mu.Unlock()
 		c.inputEnded = true
 		c.noticeLocked()
-	case mux.Expired, mux.Finished: // The context has its own deadline, and a relay sends no last message.
+	case mux.Finished: // A relay sends no last message.
 	}
 }
 
