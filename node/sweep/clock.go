@@ -3,7 +3,6 @@ package sweep
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
@@ -22,6 +21,9 @@ const (
 	clockLife = time.Minute
 	// clockPatience keeps a frozen peer from delaying a round for long.
 	clockPatience = time.Second
+
+	tieWarning = "the clock of node %s is more than a minute behind that of node %s, and loop %q has no majority for either: " +
+		"correct the wrong clock"
 )
 
 // A clock tells the time by the median of several nodes' wall clocks. One clock that is a year ahead would
@@ -33,6 +35,7 @@ type clock struct {
 	loop      string
 	own       string // the node's name
 	wall      func() time.Time
+	warnings  *warnings
 	comparing syncx.Mutex
 	latest    atomic.Pointer[comparison]
 }
@@ -55,7 +58,8 @@ type comparison struct {
 	hasPeers, isConfirmed bool
 }
 
-func (c *clock) init(n *node.Node, loop string, wall func() time.Time) {
+func (c *clock) init(n *node.Node, loop string, wall func() time.Time, w *warnings) {
+	c.warnings = w
 	c.node = n
 	c.loop = loop
 	c.own = cmp.Or(n.Name(), n.ID())
@@ -114,25 +118,11 @@ func (c *clock) refresh(ctx context.Context) error {
 	}
 	next.isConfirmed = len(readings) > 1 || !next.hasPeers
 	c.latest.Store(next)
-	c.warnOfTie(lower, upper)
+	c.warnings.setIf(upper.now().Sub(lower.now()) > clockLife, "clock", tieWarning, lower.node, upper.node, c.loop)
 	return nil
 }
 
 func compareReadings(a, b reading) int { return a.now().Compare(b.now()) }
-
-func (c *clock) warnOfTie(lower, upper reading) {
-	text := ""
-	if upper.now().Sub(lower.now()) > clockLife {
-		text = fmt.Sprintf("the clock of node %s is more than a minute behind that of node %s, and loop %q has no majority for either: "+
-			"correct the wrong clock", lower.node, upper.node, c.loop)
-	}
-	c.warn(text)
-}
-
-// warn sets the clock's warning, or ends it if the text is empty.
-func (c *clock) warn(text string) {
-	bridge.Of(c.node).Runtime.Failures.SetWarning(base.Work{Kind: base.WorkLoop, Name: "clock", Key: c.loop}, text)
-}
 
 // askPeers returns the readings of those peers that answer.
 func (c *clock) askPeers(ctx context.Context) (answered []reading, asked int) {

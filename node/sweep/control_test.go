@@ -135,3 +135,32 @@ func TestLoop_ControlShardIsDown(t *testing.T) {
 		})
 	}
 }
+
+// If no process has the control record either, the other shards of a loop with Every obey the pause in their positions.
+func TestLoop_ControlShardIsDownAtStart(t *testing.T) {
+	for title, isPaused := range map[string]bool{"Running": false, "Paused": true} {
+		s := setting{Loop: sweep.Loop{Every: 5 * time.Second}, shards: 3, customers: 30}
+		s.config = func(_ int, c *node.Config) { c.Replicas = 1 }
+		t.Run(title, func(t *testing.T) {
+			withFleet(t, s, func(t *testing.T, f *fleet) {
+				f.AwaitSettled()
+				time.Sleep(12 * time.Second)
+				if isPaused {
+					f.command(sweep.Pause, nil)
+					time.Sleep(time.Second)
+				}
+				lost := f.AwaitOwner(loops.ControlShard(f.Node(0), f.Name).ID())
+				f.stopAll()
+				f.Kill(lost)
+				f.forgetCalls()
+				for _, i := range harness.Others(f.Cluster, lost) {
+					f.start(i)
+				}
+				time.Sleep(20 * time.Second)
+				if got := f.tally(nil); (got.calls == 0) != isPaused {
+					t.Errorf("got %+v, want calls only without a pause", got)
+				}
+			})
+		})
+	}
+}

@@ -3,6 +3,7 @@
 package sweep_test
 
 import (
+	"cmp"
 	"context"
 	"testing"
 	"time"
@@ -64,6 +65,17 @@ func TestLoop_Late(t *testing.T) {
 				f.t.Errorf("got %+v, want a loop that is two minutes late", got)
 			}
 		}},
+		"OutageFailsAllKeys": {setting{Loop: sweep.Loop{Every: time.Minute}, customers: 24}, func(f *fleet) {
+			sleepUntil(50 * time.Second)
+			f.setFault(failing(allWork))
+			sleepUntil(110 * time.Second)
+			f.redeclare(func() {})
+			sleepUntil(130 * time.Second)
+			f.wantLate(true, "in an outage whose keys are all failing")
+			f.setFault(failing(workFor(func(key string) bool { return key >= customer(4) })))
+			sleepUntil(200 * time.Second)
+			f.wantLate(false, "beside many bad keys")
+		}},
 		"EveryRises": {setting{Loop: sweep.Loop{Every: time.Minute}}, func(f *fleet) {
 			sleepUntil(70 * time.Second)
 			f.redeclare(func() { f.Every = day })
@@ -81,7 +93,7 @@ func TestLoop_Late(t *testing.T) {
 	} {
 		test.nodes = 1
 		test.shards = 2
-		test.customers = 10
+		test.customers = cmp.Or(test.customers, 10)
 		t.Run(title, func(t *testing.T) {
 			withFleet(t, test.setting, func(_ *testing.T, f *fleet) { test.play(f) })
 		})

@@ -34,8 +34,8 @@ func TestLoop_LoadOfOutage(t *testing.T) {
 				time.Sleep(20 * time.Second)
 				f.forgetCalls()
 				time.Sleep(time.Minute)
-				if got := f.tally(nil); got.calls > 500 || got.listings > 250 {
-					t.Errorf("got %+v in a minute, want the calls of two tests a second", got)
+				if got := f.tally(nil); got.calls > 1000 || got.listings > 250 {
+					t.Errorf("got %+v in a minute, want the calls of one pace, and the listings of two probes a second", got)
 				}
 				f.wantHealth(node.VerdictDegraded, `all keys of loop "billing" keep failing`)
 				f.setFault(nil)

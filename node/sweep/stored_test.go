@@ -75,18 +75,17 @@ func TestLoop_HugeKeys(t *testing.T) {
 	})
 }
 
-// Failing keys for which the position or even the memory has no room are retried, also by the next holder. Release
-// 0.10.0 would find them too, because it lists a round from the field After.
+// Failing keys for which the position has no room are retried, also by the next holder. Release 0.11.0 would find them too,
+// because it lists a round again if keys are skipped.
 func TestLoop_SurplusKeys(t *testing.T) {
 	isBad := func(key string) bool { return key[5]%2 == 1 }
 	for title, test := range map[string]struct {
 		padding int
 		moves   bool
 	}{
-		"Stays":               {0, false},
-		"Moves":               {0, true},
-		"FillsMemory":         {50_000, false},
-		"FillsMemoryAndMoves": {50_000, true},
+		"Stays":    {0, false},
+		"Moves":    {0, true},
+		"LongKeys": {5000, true},
 	} {
 		s := setting{Loop: sweep.Loop{Every: day}, nodes: 1, shards: 1, customers: 3000, paged: true, guard: true, fault: failing(workFor(isBad)), manual: true}
 		t.Run(title, func(t *testing.T) {
@@ -100,15 +99,15 @@ func TestLoop_SurplusKeys(t *testing.T) {
 				if got := f.summary(); got.Failing != 1500 || got.Finished != got.Round {
 					t.Errorf("got %+v, want a finished round with 1,500 failing keys", got)
 				}
-				if got := f.position(); len(got.Pending) > 1000 || got.Listed == got.Round || len(got.After) > 0 {
-					t.Errorf("got %d pending keys in the rounds %d and %d, want a bounded position that lists again", len(got.Pending), got.Round, got.Listed)
+				if got := f.position(); len(got.Pending) > 900 || len(got.Pending)+int(got.Skipped) != 1500 {
+					t.Errorf("got %d copied and %d skipped keys, want a bounded copy that counts all 1,500", len(got.Pending), got.Skipped)
 				}
 				if test.moves {
 					f.redeclare(func() {})
 				}
 				f.setFault(nil)
 				f.awaitServed(6*time.Minute, nil)
-				time.Sleep(6 * time.Minute)
+				time.Sleep(5 * time.Second)
 				if got := f.summary(); got.Failing != 0 || got.Late != 0 {
 					t.Errorf("got %+v, want a punctual loop without failing keys", got)
 				}
@@ -118,7 +117,7 @@ func TestLoop_SurplusKeys(t *testing.T) {
 	}
 }
 
-// Release 0.10.0 changes a position and preserves its checkpoint. No key is skipped because of that.
+// Releases 0.10.0 and 0.11.0 have stored positions with outdated checkpoints or skipped keys. No key is lost.
 func TestLoop_PositionOfPreviousRelease(t *testing.T) {
 	for title, change := range map[string]func(p *looppb.Position){
 		"OwnCursor": func(p *looppb.Position) {
@@ -144,6 +143,7 @@ func TestLoop_PositionOfPreviousRelease(t *testing.T) {
 					if !slices.Contains(f.keys, string(p.Checkpoint.Cursor)) || len(p.After) > 0 {
 						t.Errorf("got %v, want a cursor that only this release follows", p)
 					}
+					p.Checkpoint.Ledger = nil
 					change(p)
 					value, _ := p.MarshalVT()
 					harness.MustPut(t, f.Node(0).ShardAt(1), f.records()[0].Key, string(value))

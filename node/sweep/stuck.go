@@ -2,15 +2,15 @@ package sweep
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
-
-	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 // minStuckLimit lets the other keys go on beside a fair number of keys whose calls never return.
 const minStuckLimit = 100
+
+const stuckWarning = "loop %q starts no calls, because at least %d calls ignore the end of their contexts and are still running: " +
+	"pass the context to whatever they wait for"
 
 var (
 	errStuck        = errors.New("a call has ignored the end of its context, and is still running")
@@ -20,7 +20,7 @@ var (
 // stuckCalls are the calls that were left behind. Each of them may hold memory and a connection, so no call begins
 // while there are too many. The type is safe for concurrent use.
 type stuckCalls struct {
-	failures *base.Failures
+	warnings *warnings
 	loop     string
 	limit    int
 
@@ -35,8 +35,8 @@ type callID struct {
 	isListing bool
 }
 
-func (s *stuckCalls) init(rt *base.Runtime, l Loop) {
-	s.failures = &rt.Failures
+func (s *stuckCalls) init(l Loop, w *warnings) {
+	s.warnings = w
 	s.loop = l.Name
 	s.limit = max(minStuckLimit, l.Concurrency)
 	s.byID = map[callID]int{}
@@ -68,10 +68,5 @@ func (s *stuckCalls) change(c call, by int) {
 			delete(s.byID, id)
 		}
 	}
-	text := ""
-	if s.count >= s.limit {
-		text = fmt.Sprintf("loop %q starts no calls, because at least %d calls ignore the end of their contexts and are still running: "+
-			"pass the context to whatever they wait for", s.loop, s.limit)
-	}
-	s.failures.SetWarning(base.Work{Kind: base.WorkLoop, Name: "stuck", Key: s.loop}, text)
+	s.warnings.setIf(s.count >= s.limit, "stuck", stuckWarning, s.loop, s.limit)
 }

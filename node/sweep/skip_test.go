@@ -7,29 +7,32 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/internal/upper/loops"
 	"github.com/oarlock/oarlock/node/internal/upper/loops/looppb"
 )
 
-// The tests of a stalled part serve no further key for a round that an operator has skipped.
+// After a skip in an outage, the keys that have failed still owe the round, and no further key gets it.
 func TestSchedule_SkipInOutage(t *testing.T) {
-	s := setting{Loop: nightly(), nodes: 1, shards: 1, customers: 400, fault: failing(allWork)}
+	s := setting{Loop: nightly(), nodes: 1, shards: 1, customers: 2000, fault: failing(allWork)}
 	withFleet(t, s, func(t *testing.T, f *fleet) {
 		sleepUntil(night + 5*time.Second)
 		f.command(skipThroughNow, nil)
-		time.Sleep(time.Second)
-		f.setFault(failing(workFor(func(key string) bool { return key < customer(60) })))
+		time.Sleep(3 * time.Second)
+		owing := f.summary().Owing
+		f.setFault(nil)
 		sleepUntil(2*night - time.Second)
-		f.wantNights(f.keys)
+		if got := f.tally(nil); owing == 0 || owing > 500 || got.never != 2000-owing {
+			t.Errorf("got %+v, want calls only for the %d keys that have failed before the skip", got, owing)
+		}
 	})
 }
 
 // A holder may see a control record that is older than its position, after a recovery or through an outdated copy.
-// A failing key must not skip the rounds that this record lacks.
+// A failing key of release 0.11.0, which has only a range, must not skip the rounds that this record lacks.
 func TestSchedule_ControlIsBehindPosition(t *testing.T) {
-	s := small(nightly(), 10)
-	s.fault = failing(workFor(isCustomer(9)))
+	s := setting{Loop: nightly(), nodes: 1, shards: 1, customers: 10, fault: failing(workFor(isCustomer(9)))}
 	withFleet(t, s, func(t *testing.T, f *fleet) {
 		update := func(change func(*looppb.Control)) {
 			_, err := loops.UpdateControl(t.Context(), f.Node(0), f.Name, func(c *looppb.Control) error {
@@ -42,6 +45,12 @@ func TestSchedule_ControlIsBehindPosition(t *testing.T) {
 		var open []int64
 		f.redeclare(func() {
 			f.setFault(nil)
+			p := f.position()
+			p.Checkpoint.Ledger = nil
+			value, _ := p.MarshalVT()
+			harness.MustPut(t, f.Node(0).ShardAt(1), loops.ID{Loop: f.Name, Size: 1}.Key(), string(value))
+			_, _, err := f.Node(0).ShardAt(1).DeletePrefix(t.Context(), keyspace.Debts)
+			f.must(err)
 			update(func(c *looppb.Control) {
 				open = slices.Clone(c.Open)
 				c.Open = c.Open[:1]

@@ -1,0 +1,98 @@
+package loops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/cron"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
+)
+
+const (
+	// askAll asks askedAtOnce members at a time, and gives each askPatience.
+	askedAtOnce = 32
+	askPatience = time.Second
+)
+
+// A release may have dropped its last loop, so the warning cannot depend on a call of sweep.Loop.Run.
+func init() {
+	bridge.UnattendedLoops = func(ctx context.Context, n bridge.Node) []string { return unattended(ctx, n.(*node.Node)) }
+}
+
+// IsRunning reports whether some process runs the loop. Unless this node does, it asks the members until one of them
+// does. A member that is alive but silent counts as running the loop.
+func IsRunning(ctx context.Context, n *node.Node, name string) bool {
+	if runsHere(n, name) {
+		return true
+	}
+	for range askAll(ctx, n, ControlKey(name)) {
+		return true
+	}
+	return false
+}
+
+func runsHere(n *node.Node, name string) bool {
+	l := Locals(n)[name]
+	return l != nil && l.Running.Load()
+}
+
+// askAll yields the answer or the error of each live member, unless the member does not know the topic.
+func askAll(ctx context.Context, n *node.Node, topic string) func(yield func([]byte, error) bool) {
+	return func(yield func([]byte, error) bool) {
+		members := slices.DeleteFunc(slices.Collect(n.Members()), func(m node.Member) bool { return m.State != node.MemberAlive })
+		for batch := range slices.Chunk(members, askedAtOnce) {
+			answers, errs := syncx.TryMap(batch, func(m node.Member) ([]byte, error) {
+				ctx, cancel := context.WithTimeout(ctx, bridge.Allow(n, askPatience))
+				defer cancel()
+				return n.Ask(ctx, m.ID, topic, nil)
+			})
+			for i, err := range errs {
+				if !errors.Is(err, node.ErrNotFound) && !yield(answers[i], err) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// unattended implements bridge.UnattendedLoops. It leaves out the loops that it cannot read, because Health names
+// the shards that do not answer.
+func unattended(ctx context.Context, n *node.Node) []string {
+	schedules, _ := bridge.CollectShards(n, func(s *node.Shard) ([]string, error) { return scheduledLoops(ctx, s) })
+	warnings := syncx.Map(schedules, func(name string) string {
+		if runsHere(n, name) {
+			return ""
+		}
+		// This read is much cheaper than the positions, and rules out nearly all loops.
+		schedule, err := cron.Get(ctx, n, ScheduleName(name))
+		if err != nil || schedule.Nodes > 0 || schedule.Overdue < minAllowance {
+			return ""
+		}
+		v, err := readView(ctx, n, name)
+		if err != nil || v.schedule == nil || v.isRetired() {
+			return ""
+		}
+		if s := v.summarize(); s.Late == 0 || s.Next.IsZero() || IsRunning(ctx, n, name) {
+			return ""
+		}
+		return fmt.Sprintf("no process runs loop %q, although its round of %s is due: run the loop, or delete it",
+			name, schedule.Next.Format(time.RFC3339))
+	})
+	return slices.DeleteFunc(warnings, func(text string) bool { return text == "" })
+}
+
+// scheduledLoops returns the names of the loops whose schedules are in a shard.
+func scheduledLoops(ctx context.Context, s *node.Shard) (names []string, _ error) {
+	records, err := readShard(ctx, s, keyspace.LoopSchedules, &node.ListOptions{KeysOnly: true})
+	for _, r := range records {
+		name, _ := keyspace.LoopOf(keyspace.ShardKey(r.Key))
+		names = append(names, name)
+	}
+	return slices.Compact(names), err
+}
