@@ -20,7 +20,7 @@ func routePermissions() map[string]admin.Permission {
 	return byPermission(map[admin.Permission]string{
 		admin.PermStatus: "GET status,GET members,GET shards,GET plan,GET events,GET startup",
 		admin.PermRead: "GET locks,GET lock-summary,GET jobs,GET schedules,GET services,GET pools,GET partitions,GET records,GET find-records,GET record,GET watch,GET election,GET held-jobs," +
-			"GET schedule-runs,GET unhealthy-instances,GET entity-kinds,GET entity,GET entity-messages,GET task-sets,GET tasks,GET why,GET loops,GET loop",
+			"GET schedule-runs,GET unhealthy-instances,GET entity-kinds,GET entity,GET entity-messages,GET task-sets,GET tasks,GET why,GET loops,GET loop,GET loop-history",
 		admin.PermBackup: "POST backup,POST confirm-backup",
 		admin.PermWrite:  "PUT record,DELETE record",
 		admin.PermOperate: "POST force-release,POST request-revoke,POST forget-job,POST drain,POST undrain,POST remove,POST set-replicas," +
@@ -28,6 +28,7 @@ func routePermissions() map[string]admin.Permission {
 			"POST plan-recovery,POST recover,POST finish-upgrade,POST verify," +
 			"PUT task,DELETE task,POST pause-task,POST resume-task,POST restart-task," +
 			"POST pause-loop,POST resume-loop,POST trigger-loop,POST skip-loop-rounds,POST delete-loop," +
+			"POST redo-loop-keys,POST drop-loop-debts,POST drop-all-loop-debts," +
 			"POST complete-job,POST complete-schedule,POST resume-jobs,POST discard-message,POST discard-messages",
 	})
 }

@@ -16,7 +16,8 @@ func (a *app) loopsCommand() *cobra.Command {
 			"%v repeats its latest round now, also for the keys that have succeeded.", "Triggered %v.", (*admin.Client).TriggerLoop},
 		change{"delete", "Delete a loop that no process runs",
 			"%v is deleted, with its progress, its failing keys and its missed rounds.", "Deleted %v.", (*admin.Client).DeleteLoop})
-	return group("loops", "List and control loops", append(changes, a.listLoopsCommand(), a.showLoopCommand(), a.skipRoundsCommand())...)
+	return group("loops", "List and control loops", append(changes,
+		a.listLoopsCommand(), a.showLoopCommand(), a.loopHistoryCommand(), a.skipRoundsCommand(), a.redoKeysCommand(), a.dropDebtsCommand())...)
 }
 
 func (a *app) listLoopsCommand() *cobra.Command {
@@ -59,7 +60,7 @@ func (a *app) skipRoundsCommand() *cobra.Command {
 	return a.remote(&cobra.Command{
 		Use: "skip NAME TIME", Short: "Skip a scheduled loop's unfinished rounds up to and including TIME",
 		Long: `Skip a scheduled loop's unfinished rounds up to and including TIME.
-A round in progress stops. Failing keys are still retried for the rounds that have listed them.`,
+A round in progress stops. Keys that have failed still owe the rounds that have listed them; see "oarlock loops drop".`,
 		Example: "  oarlock loops skip invoices 2026-01-31T02:00:00Z",
 		Args:    cobra.ExactArgs(2), ValidArgsFunction: a.completeFirst(loopNames),
 	}, func(r *run) error {
@@ -73,6 +74,11 @@ A round in progress stops. Failing keys are still retried for the rounds that ha
 		}
 		if err := r.do(func(ctx context.Context) error { return r.client.SkipLoopRounds(ctx, name, through) }); err != nil {
 			return err
+		}
+		// The skip has happened, so a status that cannot be read must not fail the command.
+		if l, _ := ask(r, func(ctx context.Context) (admin.LoopDetail, error) { return r.client.Loop(ctx, name) }); l.Owing > 0 {
+			return r.done(`Skipped the rounds of %v up to %v. The debts of %v remain: "oarlock loops drop" gives them up.`,
+				name, date(through), count(l.Owing, "key"))
 		}
 		return r.done("Skipped the rounds of %v up to %v.", name, date(through))
 	})
