@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -47,16 +48,34 @@ func runScheduledLoop(n *node.Node, q protocol.Request) error {
 		return err
 	}
 	l := sweep.Loop{Name: q.Key, Schedule: spec.Due}
-	l.Keys = func(context.Context) ([]string, error) { return spec.Keys, nil }
-	l.Do = func(_ context.Context, p sweep.Part, key string) error {
+	l.Page = func(_ context.Context, p sweep.Part, after string) ([]string, error) {
+		return slices.DeleteFunc(slices.Sorted(slices.Values(spec.Keys)), func(key string) bool {
+			rounds, isLimited := spec.ListedIn[key]
+			return key <= after || !p.Contains(key) || isLimited && !slices.ContainsFunc(rounds, p.Round().Equal)
+		}), nil
+	}
+	l.Do = func(ctx context.Context, p sweep.Part, key string) error {
 		if first, fails := spec.FailsFrom[key]; fails && !p.Round().Before(first) {
 			return errors.New("the key fails as requested")
 		}
-		return nil
+		if spec.StopsAt.IsZero() {
+			return nil
+		}
+		name, digit := q.Key+"/"+key, '0'+byte(slices.IndexFunc(spec.Due, p.Round().Equal))
+		_, err := n.Shard(name).Update(ctx, name, func(rounds []byte) ([]byte, error) {
+			if slices.Contains(rounds, digit) { // Like a primary key, this makes a repeated call harmless.
+				return rounds, nil
+			}
+			return append(rounds, digit), nil
+		})
+		return err
 	}
 	l.Finished = func(ctx context.Context, s sweep.Status) error {
 		round, _ := json.Marshal(s.Round) // A due time always encodes.
 		_, err := n.Shard(q.Key).Put(ctx, q.Key, round, nil)
+		if s.Round.Equal(spec.StopsAt) && err == nil {
+			<-ctx.Done()
+		}
 		return err
 	}
 	background(q, func(ctx context.Context) error { return l.Run(ctx, n) })

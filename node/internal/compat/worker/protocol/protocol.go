@@ -65,6 +65,11 @@ type ScheduledLoop struct {
 	Keys []string
 	// FailsFrom has the keys that fail, each with the first round in which the key fails.
 	FailsFrom map[string]time.Time
+	// ListedIn has the keys that only some rounds list.
+	ListedIn map[string]DueTimes `json:",omitempty"`
+	// StopsAt is the round whose Finished does not return, so that no later round begins. If it is set, the record
+	// "NAME/KEY" gets the rounds of each key, as the digits of their indexes in Due.
+	StopsAt time.Time `json:",omitzero"`
 }
 
 // DueTimes is a cron.Schedule that lists its due times in ascending order.
