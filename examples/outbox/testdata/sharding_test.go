@@ -3,7 +3,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"slices"
 	"sync"
@@ -16,6 +18,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
+	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/nodetest"
 	"github.com/oarlock/oarlock/node/sweep"
 )
@@ -170,7 +173,7 @@ func TestTokenColumn(t *testing.T) {
 	})
 }
 
-// With alone, the calls for a key overlap neither each other nor Do, also during a rolling restart.
+// With a lock in memory, the calls for a key overlap neither each other nor Do, also during a rolling restart.
 func TestAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
@@ -228,22 +231,146 @@ func TestAlone(t *testing.T) {
 	})
 }
 
-// A waiter gives up with its context, and a panic frees the key.
-func TestAlone_Interrupted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var busy sync.Map
-		go func() { // Stops after a minute.
-			defer func() { recover() }()
-			alone(t.Context(), &busy, "a", func() error { time.Sleep(time.Minute); panic("broken") })
-		}()
-		synctest.Wait()
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if err := alone(ctx, &busy, "a", func() error { return nil }); err != context.DeadlineExceeded {
-			t.Errorf("got %v for a busy key, want the error of the context", err)
+// alone is a lock in memory for each key.
+func alone(ctx context.Context, busy *sync.Map, key string, work func() error) error {
+	done := make(chan struct{})
+	for ctx.Err() == nil {
+		other, taken := busy.LoadOrStore(key, done)
+		if !taken {
+			defer close(done)
+			defer busy.Delete(key)
+			return work()
 		}
-		if err := alone(t.Context(), &busy, "a", func() error { return nil }); err != nil {
-			t.Errorf("got %v after a panic, want nil", err)
+		select {
+		case <-other.(chan struct{}):
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
+}
+
+// Support gets a new invoice although the holder dies at once. A night that the loop does not know keeps its invoice.
+func TestReissue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		night := time.Now().Add(2 * time.Hour)
+		time.Sleep(time.Until(night) - 15*time.Second)
+		s := newService(t, 10)
+		s.startInvoices()
+		s.awaitCount(10, "invoices")
+		s.exec("UPDATE invoices SET cents = 1; INSERT INTO invoices VALUES ('7', '1999-12-31 02:00Z', 1)")
+		if err := reissue(t.Context(), s.Node(0), s.db, "7", night.AddDate(0, 0, -1)); !errors.Is(err, node.ErrInvalid) {
+			t.Errorf("got %v for an unknown night, want ErrInvalid", err)
+		}
+		time.Sleep(2 * time.Second) // A crash repeats the latest second of work.
+		if err := reissue(t.Context(), s.Node(0), s.db, "7", night); err != nil {
+			t.Fatal(err)
+		}
+		s.Kill(s.AwaitOwner(s.Node(0).Shard("7").ID()))
+		s.awaitCount(1, "invoices WHERE cents = 100 AND customer = '7'")
+		if got := s.count("invoices WHERE cents = 1"); got != 10 {
+			t.Errorf("got %d old invoices, want 10", got)
 		}
 	})
+}
+
+// nightly returns a loop for 60 keys whose first round is due a minute after the start of virtual time.
+func nightly(name string, do func(ctx context.Context, key string) error) sweep.Loop {
+	l := sweep.Loop{Name: name, Schedule: cron.Daily(0, 1, time.UTC), Concurrency: 2}
+	l.Keys = func(context.Context) (keys []string, _ error) {
+		for i := range 60 {
+			keys = append(keys, fmt.Sprint(i))
+		}
+		return keys, nil
+	}
+	l.Do = func(ctx context.Context, _ sweep.Part, key string) error { return do(ctx, key) }
+	return l
+}
+
+func countKeys(m *sync.Map) (n int) {
+	for range m.Range {
+		n++
+	}
+	return n
+}
+
+// No invoice precedes the end of the roll-up, although that has an outage and loses a node.
+func TestAfterRollup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		repaired := time.Now().Add(105 * time.Second)
+		c := nodetest.New(t, 3, &nodetest.Options{Shards: 3})
+		var rolled, invoiced sync.Map
+		for _, n := range c.Nodes() {
+			rollup := nightly("rollup", func(_ context.Context, key string) error {
+				if key >= "3" && time.Now().Before(repaired) {
+					return errors.New("the usage is not there")
+				}
+				rolled.Store(key, nil)
+				return nil
+			})
+			invoices := nightly("invoices", func(_ context.Context, key string) error {
+				if countKeys(&rolled) < 60 {
+					t.Errorf("%s is invoiced before the roll-up has finished", key)
+				}
+				invoiced.Store(key, nil)
+				return nil
+			})
+			list := invoices.Keys
+			invoices.Keys = func(ctx context.Context) ([]string, error) {
+				if err := afterRollup(ctx, n); err != nil {
+					return nil, err
+				}
+				return list(ctx)
+			}
+			go rollup.Run(t.Context(), n)
+			go invoices.Run(t.Context(), n)
+		}
+		time.Sleep(time.Until(repaired) - 30*time.Second)
+		c.Kill(0)
+		time.Sleep(time.Until(repaired))
+		c.Await("all invoices", func() bool { return countKeys(&invoiced) == 60 })
+	})
+}
+
+type transportFunc func(*http.Request) (*http.Response, error)
+
+func (f transportFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+// While the provider refuses, each process sends only the requests that were under way. A crash loses no key.
+func TestRetryAfter(t *testing.T) {
+	for name, header := range map[string]func(until time.Time) string{
+		"Seconds": func(until time.Time) string { return fmt.Sprint(int(time.Until(until).Seconds()) + 1) },
+		"Date":    func(until time.Time) string { return until.UTC().Format(http.TimeFormat) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				until := time.Now().Add(100 * time.Second)
+				var served sync.Map
+				var refused atomic.Int32
+				client := &http.Client{Transport: transportFunc(func(r *http.Request) (*http.Response, error) {
+					if time.Now().Before(until) {
+						refused.Add(1)
+						return &http.Response{StatusCode: 429, Header: http.Header{"Retry-After": {header(until)}}}, nil
+					}
+					served.Store(r.URL.Path, nil)
+					return &http.Response{StatusCode: 200}, nil
+				})}
+				c := nodetest.New(t, 3, &nodetest.Options{Shards: 3})
+				for _, n := range c.Nodes() {
+					p := &provider{client: client}
+					l := nightly("invoices", func(ctx context.Context, key string) error {
+						req, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://provider.test/"+key, nil)
+						return p.send(req)
+					})
+					l.Wait = p.wait
+					go l.Run(t.Context(), n)
+				}
+				time.Sleep(time.Until(until) - 20*time.Second)
+				c.Kill(0)
+				c.Await("all keys", func() bool { return countKeys(&served) == 60 })
+				if got := refused.Load(); got == 0 || got > 6 {
+					t.Errorf("got %d refused requests, want at most one for each of the 6 callers", got)
+				}
+			})
+		})
+	}
 }
