@@ -131,7 +131,7 @@ func newBiller(t *testing.T, accounts int, night time.Duration) *biller {
 	// The quota stretches a round to half of the night, so that a fault can hit it on any machine.
 	code = replace(t, code, "Count: 90, Per: time.Second, Burst: 10", fmt.Sprintf("Count: %d, Per: %d, Burst: %d", accounts, night/2, accounts/100))
 	b.program = buildGuide(t, invoicesMain, code)
-	_, err := b.db.pool.Exec(t.Context(), blocks(readGuide(t, "sharding.md"), "sql")+fmt.Sprintf(`
+	_, err := b.db.pool.Exec(t.Context(), shardingTables(t)+fmt.Sprintf(`
 		ALTER TABLE invoices ADD written timestamptz DEFAULT clock_timestamp();
 		CREATE INDEX ON invoices (night);
 		INSERT INTO customers SELECT generate_series(1, %d)::text, 'epoch';

@@ -34,11 +34,17 @@ func main() {
 		if err != nil {
 			return err
 		}
-		for i := range 200 {
-			err = errors.Join(err, addCustomer(ctx, db, fmt.Sprint("customer-", i)))
-		}
-		a.Go(func(ctx context.Context) error { return runBilling(ctx, a.Node, db) })
-		return err
+		a.Go(func(ctx context.Context) error {
+			err := a.Node.Ready(ctx)
+			for i := range 200 {
+				err = errors.Join(err, addCustomer(ctx, a.Node, db, fmt.Sprint("customer-", i)))
+			}
+			if err != nil {
+				return err
+			}
+			return runBilling(ctx, a.Node, db)
+		})
+		return nil
 	})
 }
 `
@@ -74,6 +80,12 @@ func shardingSamples(t *testing.T) (source, test string) {
 	return samplesHeader + replace(t, source, "return invoices.Run", added+"return invoices.Run"), sampleTestHeader + test
 }
 
+// shardingTables returns the SQL of the guide to sharding without the shard column, which only Page needs.
+func shardingTables(t *testing.T) string {
+	hasShard := func(block string) bool { return strings.Contains(block, "ADD shard") }
+	return strings.Join(slices.DeleteFunc(eachBlock(readGuide(t, "sharding.md"), "sql"), hasShard), "")
+}
+
 // replace replaces a part that the text must have exactly once.
 func replace(t *testing.T, text, old, replacement string) string {
 	t.Helper()
@@ -100,15 +112,21 @@ func TestGuide_ShardingInVirtualTime(t *testing.T) {
 	}
 
 	db := newDatabase(t) // The code must compile even if this skips the test.
-	_, err = db.pool.Exec(t.Context(), blocks(readGuide(t, "sharding.md"), "sql"))
-	must(t, err)
-	cmd := exec.Command(filepath.Join(dir, "test"), "-test.v", "-test.timeout=8m")
-	cmd.Env = []string{"DATABASE=" + db.dsn + " pool_max_conns=16"}
-	out, err := cmd.CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "--- PASS: TestInvoices ") {
-		t.Fatalf("got %v, want the guide's test and all others to pass:\n%s", err, out)
+	// The simple protocol, which is common behind PgBouncer, sends the arguments without their types.
+	for mode, tests := range map[string]string{"cache_statement": ".", "simple_protocol": "TestInvoices|TestTokenColumn|TestShardColumn"} {
+		_, err = db.pool.Exec(t.Context(), "DROP TABLE IF EXISTS customers, invoices;"+shardingTables(t))
+		must(t, err)
+		cmd := exec.Command(filepath.Join(dir, "test"), "-test.v", "-test.timeout=8m", "-test.run="+tests)
+		cmd.Env = []string{
+			"DATABASE=" + db.dsn + " pool_max_conns=16 default_query_exec_mode=" + mode,
+			"ADD_SHARD=" + regexp.MustCompile("ALTER TABLE customers ADD shard .*").FindString(readGuide(t, "sharding.md")),
+		}
+		out, err := cmd.CombinedOutput()
+		if err != nil || !strings.Contains(string(out), "--- PASS: TestInvoices ") {
+			t.Fatalf("%s: got %v, want the guide's test and all others to pass:\n%s", mode, err, out)
+		}
+		t.Log(strings.Join(regexp.MustCompile("--- PASS.*").FindAllString(string(out), -1), "\n"))
 	}
-	t.Log(strings.Join(regexp.MustCompile("--- PASS.*").FindAllString(string(out), -1), "\n"))
 }
 
 // With the guide's Page, the loop of the guide to sharding bills each customer once in its first round, although

@@ -173,6 +173,39 @@ func TestTokenColumn(t *testing.T) {
 	})
 }
 
+// The shard column fits a cluster with any number of shards, and refuses a row that no owner would list.
+func TestShardColumn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const customers = 100
+		s := newService(t, 0)
+		s.AwaitReady()
+		s.exec(os.Getenv("ADD_SHARD"))
+		defer s.exec("ALTER TABLE customers DROP shard")
+		for _, row := range []string{"(name) VALUES ('a')", "(name, shard) VALUES ('a', 0)"} {
+			if _, err := s.db.Exec(t.Context(), "INSERT INTO customers "+row); err == nil {
+				t.Errorf("got no error for the row %s", row)
+			}
+		}
+		for i := range customers {
+			if err := addCustomer(t.Context(), s.Node(0), s.db, fmt.Sprint("customer-", i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		l := sweep.Loop{Name: "paged", Every: time.Hour}
+		l.Page = func(ctx context.Context, p sweep.Part, after string) ([]string, error) {
+			return pageCustomers(ctx, s.db, p, after)
+		}
+		l.Do = func(ctx context.Context, _ sweep.Part, name string) error {
+			_, err := s.db.Exec(ctx, "UPDATE customers SET billed = 1 WHERE name = $1", name)
+			return err
+		}
+		for _, n := range s.Nodes() {
+			go l.Run(t.Context(), n)
+		}
+		s.awaitCount(customers, "customers WHERE billed = 1")
+	})
+}
+
 // With a lock in memory, the calls for a key overlap neither each other nor Do, also during a rolling restart.
 func TestAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -5,6 +5,8 @@
 //	go run github.com/oarlock/oarlock/node/nodetest/replay -seed 1-300 -run TestX ./pkg   # search
 //	go run github.com/oarlock/oarlock/node/nodetest/replay -seed 118 -run TestX -v ./pkg  # replay
 //
+// A vendored module must name the command in a tool line of its go.mod.
+//
 // Each seed runs in a new process, which finds the seed in the environment variable OARLOCK_SEED. A
 // seed that fails, or that is the only one, runs twice to check that its schedule repeats. The exit
 // status is 1 if a seed failed, and 2 if the tests could not be run. docs/testing.md lists what a seed

@@ -60,6 +60,26 @@ func TestReplay_FromUsersModule(t *testing.T) {
 	}
 }
 
+// With the manual's tool line, the command is part of a vendored module.
+func TestReplay_FromVendoredModule(t *testing.T) {
+	if os.Getenv("OARLOCK_NIGHTLY") == "" {
+		t.Skip("the test compiles the whole library again: use the target nightly-replay")
+	}
+	skipOnUnknownGo(t)
+	page, err := os.ReadFile(filepath.Join(moduleRoot, "docs", "testing.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	enterUsersModule(t)
+	const script = `printf '%s\n' "$1" >>go.mod && go list -mod=mod -test -deps . tool && go mod vendor &&
+		GOPROXY=off go run "$2" -seed 1 -run TestFailover -v .`
+	line := string(regexp.MustCompile(`(?m)^tool .*`).Find(page))
+	out, err := exec.CommandContext(t.Context(), "sh", "-c", script, "sh", line, commandPath).CombinedOutput()
+	if err != nil || !digestLine.Match(out) {
+		t.Errorf("with the line %q: got %v, want a digest:\n%s", line, err, out)
+	}
+}
+
 // enterUsersModule changes to a new module with the tests in testdata/service. The module gets oarlock
 // and its dependencies through proxies on disk, into a module cache of its own.
 func enterUsersModule(t *testing.T) {
