@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // A track holds all grants of one exclusive resource.
@@ -22,6 +23,9 @@ type tracked struct {
 // earlier ones, and a lost hold must stay lost. Tracking the same hold again is allowed, for
 // example in an Own callback that is retried.
 func (c *Cluster) Track(name string, h node.Hold) {
+	if run, ok := h.(*node.Run); ok { // A failed check of the run would change the outcome of its job.
+		h = bridge.HoldOf(run)
+	}
 	k := c.checks
 	k.mu.Lock()
 	t := k.tracks[name]

@@ -16,7 +16,7 @@ func holdMutants() []mutant {
 	}, {
 		name: "nil-completes-an-interrupted-run", pkg: "node/internal/base",
 		testPkg: "node/cron", run: "TestRun_NilAfterTheContextHasEnded/Shutdown", check: "the run is complete with",
-		from: "err != nil || !c.used.Load()",
+		from: "err != nil || !watched && !c.used.Load()",
 		to:   "true",
 	}}
 }

@@ -25,8 +25,11 @@ func jobs(c *Client) {
 		result, err := c.N.ShardAt(e.Shard).RunOnce(ctx, e.Name, nil, func(_ context.Context, r *node.Run) ([]byte, error) {
 			e.Token = uint64(r.Token())
 			c.Emit(e)
-			defer c.Track(e.Name, e.Shard, r)()
-			// The run ignores its loss, so that it also tries to complete when it is too late.
+			// Track watches the run, which then gives up when it is lost. The other runs ignore their loss, so
+			// that they also try to complete when it is too late.
+			if rand.IntN(2) == 0 {
+				defer c.Track(e.Name, e.Shard, r)()
+			}
 			sleep(ctx, rand.N(600*time.Millisecond))
 			return strconv.AppendUint(nil, e.Token, 10), nil
 		})

@@ -6,24 +6,41 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
 // Nil completes no job once the context has ended, unless the function has never used that context.
+// Watching the run counts as a use.
 func TestShard_RunOnce_NilAfterTheContextHasEnded(t *testing.T) {
 	jobs := map[string]struct {
-		work      func(ctx context.Context)
+		work      func(ctx context.Context, r *node.Run)
 		completes bool
 	}{
-		"waits for its context": {work: func(ctx context.Context) { <-ctx.Done() }},
-		"waits for a derived context": {work: func(ctx context.Context) {
+		"waits for its context": {work: func(ctx context.Context, _ *node.Run) { <-ctx.Done() }},
+		"waits for a derived context": {work: func(ctx context.Context, _ *node.Run) {
 			ctx, cancel := context.WithTimeout(ctx, time.Hour)
 			defer cancel()
 			<-ctx.Done()
 		}},
-		"ignores its context": {work: func(context.Context) { time.Sleep(3 * time.Second) }, completes: true},
-		"uses WithoutCancel": {work: func(ctx context.Context) {
+		"watches its run": {work: func(_ context.Context, r *node.Run) {
+			select {
+			case <-r.Done():
+			case <-time.After(3 * time.Second):
+			}
+		}},
+		"watches a context of its run": {work: func(_ context.Context, r *node.Run) {
+			syncx.Sleep(r.Context(context.Background()), 3*time.Second)
+		}},
+		"checks its run with success": {work: func(_ context.Context, r *node.Run) {
+			time.Sleep(3 * time.Second)
+			if err := r.Check(); err != nil {
+				t.Errorf("Check: got %v, want nil", err)
+			}
+		}, completes: true},
+		"ignores its context": {work: func(context.Context, *node.Run) { time.Sleep(3 * time.Second) }, completes: true},
+		"uses WithoutCancel": {work: func(ctx context.Context, _ *node.Run) {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 			defer cancel()
 			<-ctx.Done()
@@ -37,8 +54,8 @@ func TestShard_RunOnce_NilAfterTheContextHasEnded(t *testing.T) {
 				result := make(chan error)
 				results[name] = result
 				go func() { // Stops when its result is received.
-					_, err := s.RunOnce(ctx, name+cause.Error(), nil, func(ctx context.Context, _ *node.Run) ([]byte, error) {
-						job.work(ctx)
+					_, err := s.RunOnce(ctx, name+cause.Error(), nil, func(ctx context.Context, r *node.Run) ([]byte, error) {
+						job.work(ctx, r)
 						return nil, nil
 					})
 					result <- err
