@@ -24,7 +24,7 @@ func (r *rig) wantStored(key, want string) {
 func TestState_UnknownFields(t *testing.T) {
 	const stored = `{"Balance":1,"Credit":500}`
 	setup{opts: Options{Version: 1}}.run(t, func(t *testing.T, r *rig) {
-		for _, key := range []string{"call", "alarm", "message", "reset", "deleted"} {
+		for _, key := range []string{"call", "alarm", "message", "paid", "deleted"} {
 			r.store(key, stored, 1)
 		}
 		r.store("older", stored, 0)
@@ -40,8 +40,8 @@ func TestState_UnknownFields(t *testing.T) {
 
 		r.do("older", add(1))
 		r.wantStored("older", `{"Balance":2,"Rung":0}`)
-		r.do("reset", edit(func(e *Entity[account]) { e.State = account{} }))
-		r.wantStored("reset", `{"Balance":0,"Rung":0}`)
+		r.do("paid", add(-1))
+		r.wantStored("paid", `{"Balance":0,"Credit":500,"Rung":0}`)
 		r.do("deleted", edit((*Entity[account]).Delete))
 		r.do("deleted", add(1))
 		r.wantStored("deleted", `{"Balance":1,"Rung":0}`)

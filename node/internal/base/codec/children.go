@@ -77,6 +77,7 @@ type layout struct {
 	encodesItself bool
 	fields        []field  // in the order of their declaration
 	erased        []string // see isErased
+	id            *idField // nil unless the type is a struct with an ID
 }
 
 type field struct {
@@ -94,6 +95,7 @@ func layoutOf(t reflect.Type) *layout {
 	l := &layout{encodesItself: has[json.Marshaler](t) || has[encoding.TextMarshaler](t)}
 	if t.Kind() == reflect.Struct {
 		l.add(t, nil, []reflect.Type{t})
+		l.id = findID(t, l.fields)
 	}
 	layouts.Store(t, l)
 	return l

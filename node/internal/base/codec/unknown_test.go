@@ -3,6 +3,7 @@ package codec
 import (
 	"bytes"
 	"cmp"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -91,8 +92,11 @@ func TestKeepUnknown_Objects(t *testing.T) {
 		{"pointer", `{"Work":{"City":"a","x":1}}`, func(c *customer) { c.Work.City = "b" }, `{"N":0,"Work":{"City":"b","x":1}}`},
 		{"zero already", `{"Work":{"x":1}}`, count, `{"N":1,"Work":{"City":"","x":1}}`},
 		{"nil pointer", `{"N":1,"Work":{"City":"a","x":1}}`, func(c *customer) { c.Work = nil }, `{"N":1}`},
-		{"cleared part", `{"N":1,"Work":{"City":"a","x":1},"y":1}`, func(c *customer) { *c.Work = address{} }, `{"N":1,"Work":{"City":""},"y":1}`},
-		{"cleared", `{"N":1,"x":1,"Home":{"x":1}}`, func(c *customer) { *c = customer{} }, `{"N":0}`},
+		{"part becomes zero", `{"N":1,"Work":{"City":"a","x":1}}`, func(c *customer) { c.Work.City = "" }, `{"N":1,"Work":{"City":"","x":1}}`},
+		{"becomes omitted", `{"Home":{"City":"a","x":1}}`, func(c *customer) { c.Home.City = "" }, `{"N":0,"Home":{"x":1}}`},
+		{"omitted without unknown fields", `{"Home":{"City":"a"},"x":1}`, func(c *customer) { c.Home.City = "" }, `{"N":0,"x":1}`},
+		{"omitted time", `{"Seen":"2020-01-01T00:00:00+00:00"}`, func(c *customer) { c.Seen = time.Time{} }, `{"N":0}`},
+		{"becomes zero", `{"N":1,"x":1,"Home":{"x":1}}`, func(c *customer) { c.N-- }, `{"N":0,"x":1,"Home":{"x":1}}`},
 		{
 			"map", `{"Sites":{"a":{"City":"a","x":1},"A":{"City":"a","x":2},"b":{"x":3}}}`,
 			func(c *customer) { c.Sites = map[string]address{"a": {"b"}, "A": {"a"}, "B": {"c"}} },
@@ -100,7 +104,7 @@ func TestKeepUnknown_Objects(t *testing.T) {
 		},
 		{
 			"map with numbers", `{"Floors":{"-1":{"City":"a","x":1},"2":{"City":"a","x":2}}}`, func(c *customer) { *c.Floors[2] = address{} },
-			`{"N":0,"Floors":{"-1":{"City":"a","x":1},"2":{"City":""}}}`,
+			`{"N":0,"Floors":{"-1":{"City":"a","x":1},"2":{"City":"","x":2}}}`,
 		},
 		{"interface", `{"Any":{"b":1, "a":2},"x":1}`, func(c *customer) { delete(c.Any.(map[string]any), "a") }, `{"N":0,"Any":{"b":1},"x":1}`},
 		{"own encoding", `{"Seen":"2020-01-01T00:00:00+00:00","x":1}`, count, `{"N":1,"Seen":"2020-01-01T00:00:00Z","x":1}`},
@@ -109,6 +113,80 @@ func TestKeepUnknown_Objects(t *testing.T) {
 	} {
 		wantRewrite(t, c.name, c.stored, c.change, c.want)
 	}
+}
+
+// A token is an ID whose zero is encoded as "00", like that of a UUID.
+type token [1]byte
+
+func (k token) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, k[:]), nil }
+
+func (k *token) UnmarshalText(text []byte) error {
+	_, err := hex.Decode(k[:], text)
+	return err
+}
+
+// A sealed value has its own encoding, so the types of its parts are unknown.
+type sealed[T any] struct{ value T }
+
+func (s sealed[T]) MarshalJSON() ([]byte, error)     { return json.Marshal(s.value) }
+func (s *sealed[T]) UnmarshalJSON(data []byte) error { return json.Unmarshal(data, &s.value) }
+
+// A nested struct whose nonzero ID changes keeps nothing. No other change of an ID loses a field.
+func TestKeepUnknown_IDs(t *testing.T) {
+	type (
+		card struct {
+			ID   string
+			Home address `json:",omitzero"`
+		}
+		tagged struct {
+			ID int `json:"card_id,string"`
+		}
+		wallet struct {
+			Card    card                      `json:",omitzero"`
+			Spare   *card                     `json:",omitempty"`
+			ByName  map[string]card           `json:",omitempty"`
+			Tagged  *tagged                   `json:",omitempty"`
+			List    []tagged                  `json:",omitempty"`
+			Token   *struct{ ID token }       `json:",omitempty"`
+			Pair    *struct{ ID point }       `json:",omitempty"`
+			Prices  map[string]point          `json:",omitempty"`
+			Sealed  *sealed[struct{ C card }] `json:",omitempty"`
+			Ordered *sealed[map[string]point] `json:",omitempty"`
+		}
+	)
+	for _, c := range []struct {
+		name, stored string
+		change       func(*wallet)
+		want         string
+	}{
+		{"replaced", `{"Card":{"ID":"a","x":1,"Home":{"x":1}},"y":1}`, func(w *wallet) { w.Card.ID = "b" }, `{"Card":{"ID":"b"},"y":1}`},
+		{"edited", `{"Card":{"ID":"a","x":1}}`, func(w *wallet) { w.Card.Home.City = "b" }, `{"Card":{"ID":"a","Home":{"City":"b"},"x":1}}`},
+		{"cleared", `{"Card":{"ID":"a","x":1}}`, func(w *wallet) { w.Card = card{} }, `{}`},
+		{"first ID", `{"Card":{"x":1}}`, func(w *wallet) { w.Card.ID = "a" }, `{"Card":{"ID":"a","x":1}}`},
+		{"pointer", `{"Spare":{"id":"a","x":1}}`, func(w *wallet) { w.Spare = &card{ID: "b"} }, `{"Spare":{"ID":"b"}}`},
+		{"entry", `{"ByName":{"k":{"ID":"a","x":1}}}`, func(w *wallet) { w.ByName["k"] = card{ID: "b"} }, `{"ByName":{"k":{"ID":"b"}}}`},
+		{"tag", `{"Tagged":{"card_id":"1","x":1}}`, func(w *wallet) { w.Tagged.ID++ }, `{"Tagged":{"card_id":"2"}}`},
+		{"first ID with a tag", `{"Tagged":{"card_id":"0","x":1}}`, func(w *wallet) { w.Tagged.ID++ }, `{"Tagged":{"card_id":"1","x":1}}`},
+		{"element", `{"List":[{"card_id":"1","x":1}]}`, func(w *wallet) { w.List = []tagged{{2}, {1}} }, `{"List":[{"card_id":"2"},{"card_id":"1","x":1}]}`},
+		{"token", `{"Token":{"ID":"01","x":1}}`, func(w *wallet) { w.Token.ID[0]++ }, `{"Token":{"ID":"02"}}`},
+		{"first token", `{"Token":{"ID":"00","x":1}}`, func(w *wallet) { w.Token.ID[0]++ }, `{"Token":{"ID":"01","x":1}}`},
+		{"struct as ID", `{"Pair":{"ID":{"N":1},"x":1}}`, func(w *wallet) { w.Pair.ID.N++ }, `{"Pair":{"ID":{"N":2}}}`},
+		{"key of a map", `{"Prices":{"ID":{"N":1,"x":1}}}`, func(w *wallet) { w.Prices["ID"] = point{2} }, `{"Prices":{"ID":{"N":2,"x":1}}}`},
+		{"own encoding", `{"Sealed":{"C":{"ID":"a","x":1},"y":1}}`, func(w *wallet) { w.Sealed.value.C.ID = "b" }, `{"Sealed":{"C":{"ID":"b"},"y":1}}`},
+		{"key in an own encoding", `{"Ordered":{"ID":{"N":1,"x":1}}}`, func(w *wallet) { w.Ordered.value["ID"] = point{2} }, `{"Ordered":{"ID":{"N":2,"x":1}}}`},
+	} {
+		wantRewrite(t, c.name, c.stored, c.change, c.want)
+	}
+	wantRewrite(t, "whole value", `{"ID":"a","x":1}`, func(c *card) { c.ID = "b" }, `{"ID":"b","x":1}`)
+}
+
+// The manual's recipe drops a field whose Go name is the stored name, apart from case and punctuation.
+func TestKeepUnknown_Dropped(t *testing.T) {
+	type user struct {
+		N     int
+		CCPan struct{} `json:"-"`
+	}
+	wantRewrite(t, "recipe", `{"N":1,"cc_pan":"4111","x":1}`, func(u *user) { u.N++ }, `{"N":2,"x":1}`)
 }
 
 type (
