@@ -42,7 +42,8 @@ type TLSConfig struct {
 	// host and one of the IP addresses of the previous certificate.
 	CertFile, KeyFile, CAFile string
 	// ServerName is a name that the certificate of every peer must have, whichever side dials. It is
-	// required.
+	// required. A wildcard in a certificate matches only itself, so give the wildcard if the nodes have no
+	// other name. [Open] refuses a certificate of its own that has ServerName only by a wildcard.
 	//
 	// "*" says that the authority serves only this cluster, or that the callbacks of Server and Client
 	// check the peer's identity. Any client certificate that Server or CAFile accepts then makes its

@@ -36,11 +36,14 @@ func newCredentials(c Config, addr string) (*credentials, error) {
 	if own.Server != nil {
 		hardened := configs{own.Server.Clone(), own.Client}.harden(own.requiredName())
 		cr.current.Store(&hardened)
-		return cr, nil
+	} else {
+		var err error
+		cr.reloader, err = newReloader(own, addr, &cr.current)
+		if err != nil {
+			return nil, err
+		}
 	}
-	var err error
-	cr.reloader, err = newReloader(own, addr, &cr.current)
-	return cr, err
+	return cr, cr.current.Load().checkOwnWildcards(own.requiredName())
 }
 
 func (c *credentials) server() *tls.Config { return c.current.Load().server }

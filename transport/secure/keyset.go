@@ -53,6 +53,8 @@ func (f pemFiles) parse() (s *keySet, err error) {
 // requirements are what peers are known to check in this node's certificate.
 type requirements struct {
 	name string // empty if unknown
+	// exactName is the ServerName, which no wildcard matches. It is empty if any name will do.
+	exactName string
 	// trusted says that CAFile must accept the node's own certificate. That is usual, but a node
 	// may also trust only the authorities of its peers.
 	trusted bool
@@ -116,5 +118,5 @@ func (s *keySet) verify(r requirements) error {
 			return fmt.Errorf("the certificate is not valid for %s authentication: %w", role.name, err)
 		}
 	}
-	return nil
+	return checkWildcard(leaf, r.exactName)
 }

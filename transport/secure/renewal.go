@@ -51,7 +51,8 @@ func newReloader(paths Certificates, addr string, current *atomic.Pointer[config
 		}
 		*path = abs
 	}
-	r := &reloader{paths: paths, host: limit.Host(addr), current: current, required: requirements{name: paths.requiredName()}}
+	r := &reloader{paths: paths, host: limit.Host(addr), current: current}
+	r.required = requirements{name: paths.requiredName(), exactName: paths.requiredName()}
 	if _, err := r.reload(); err != nil {
 		return nil, err
 	}

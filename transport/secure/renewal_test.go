@@ -46,6 +46,7 @@ func TestCertificates_BadRenewal(t *testing.T) {
 		"NotYetValid":     {change: func(c *leaf) { c.NotBefore = time.Now().Add(time.Hour) }, want: "not valid before"},
 		"OtherAddress":    {change: func(c *leaf) { c.IPAddresses[0][3] = 9 }, want: "not 10.0.0.1"},
 		"OtherName":       {serverName: "billing.test", change: func(c *leaf) { c.DNSNames[0] = "x.test" }, want: "not billing.test"},
+		"Wildcard":        {serverName: "billing.test", change: func(c *leaf) { c.DNSNames[0] = "*.test" }, want: "matches only itself"},
 		"ServersOnly":     {change: func(c *leaf) { c.ExtKeyUsage = c.ExtKeyUsage[:1] }, want: "client authentication"},
 		"ClientsOnly":     {change: func(c *leaf) { c.ExtKeyUsage = c.ExtKeyUsage[1:] }, want: "server authentication"},
 		"TooLarge":        {change: func(c *leaf) { c.DNSNames = strings.Fields(strings.Repeat("a.test ", 9000)) }, want: "bytes"},
