@@ -38,7 +38,7 @@ func badConfigs() []badConfig {
 	return []badConfig{
 		{"Name", func(c *Config) { c.Name = "" }, `""`, "1 to 64 printable bytes"},
 		{"Name", func(c *Config) { c.Name = long }, `"` + long + `"`, "1 to 64 printable bytes"},
-		{"Name", func(c *Config) { c.Name = "a\nb" }, `"a\nb"`, "printable"},
+		{"Name", func(c *Config) { c.Name = "a\nb" }, `"a\n"...`, "printable"},
 		{"Name", func(c *Config) { c.Name = "a\xffb" }, `"a\xffb"`, "printable"},
 		{"Release", func(c *Config) { c.Release = long }, `"` + long + `"`, "at most 64 printable bytes"},
 		{"Zone", func(c *Config) { c.Zone = long }, `"` + long + `"`, "at most 64 printable bytes"},
@@ -78,7 +78,7 @@ func badConfigs() []badConfig {
 		{"History", func(c *Config) { c.History = -1 }, "-1", "use 100 to 10000000"},
 		{"HistoryBytes", func(c *Config) { c.HistoryBytes = 100 }, "100", "at least 1048576"},
 		{"Tags", func(c *Config) { c.Tags = map[string]string{"": "v"} }, `""`, "key"},
-		{"Tags", func(c *Config) { c.Tags = map[string]string{"k": "a\nb"} }, `"a\nb"`, "printable"},
+		{"Tags", func(c *Config) { c.Tags = map[string]string{"k": "a\nb"} }, `"a\n"...`, "printable"},
 		{"Tags", func(c *Config) {
 			c.Tags = map[string]string{"k": strings.Repeat("v", 250), "l": strings.Repeat("v", 250)}
 		}, "bytes", "at most 400"},

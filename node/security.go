@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport"
 	"github.com/oarlock/oarlock/transport/rpc"
@@ -91,7 +91,7 @@ func (c Config) allowsRemote() bool { return c.Insecure || len(c.Secret) > 0 || 
 // validateSecurity never puts a secret into an error.
 func (c Config) validateSecurity(p *configErrors) {
 	if len(c.ClusterName) > maxName || !printable(c.ClusterName) || strings.TrimSpace(c.ClusterName) != c.ClusterName {
-		p.add("ClusterName", strconv.Quote(c.ClusterName), fmt.Sprintf("give at most %d printable bytes without surrounding spaces", maxName))
+		p.add("ClusterName", base.QuoteSetting(c.ClusterName), fmt.Sprintf("give at most %d printable bytes without surrounding spaces", maxName))
 	}
 	if c.JoinUnnamed && c.ClusterName == "" {
 		p.add("JoinUnnamed", true, "leave it false, or give a ClusterName")
@@ -114,6 +114,11 @@ func (c Config) validateSecurity(p *configErrors) {
 	if own := c.security().Certificates; own != nil {
 		if err := own.Check(); err != nil {
 			p.add("TLS", "(set)", err.Error())
+		}
+		for _, text := range []string{own.CertFile, own.KeyFile, own.CAFile, own.ServerName} {
+			if base.HasControl(text) {
+				p.add("TLS", base.QuoteSetting(text), "use paths and a name without control characters")
+			}
 		}
 	}
 }

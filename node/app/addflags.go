@@ -10,12 +10,14 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
 )
 
 // Flags are the node's settings among the flags of a program. [AddFlags] creates them.
 type Flags struct {
 	values *flags
 	prefix string
+	err    error // of a value that package flag must not print
 }
 
 // AddFlags defines the node's flags in set, or in flag.CommandLine if set is nil. Each name begins with
@@ -55,6 +57,10 @@ func newServiceFlags() *flags {
 func (f *Flags) define(set *flag.FlagSet, setting *pflag.Flag) {
 	name, usage := f.prefix+setting.Name, f.addPrefixes(setting.Usage)
 	assign := func(value string) error {
+		if err := settings.Check(setting, value); err != nil {
+			f.err = err
+			return nil
+		}
 		setting.Changed = true
 		return setting.Value.Set(value)
 	}
@@ -72,6 +78,9 @@ func (f *Flags) define(set *flag.FlagSet, setting *pflag.Flag) {
 // environment variables of the flags that were not given, and the files with the secret and the admin
 // token. Call it once, after the flags have been parsed.
 func (f *Flags) Load() (node.Config, *ServiceOptions, error) {
+	if f.err != nil {
+		return node.Config{}, nil, f.reword(f.err, f.err.Error())
+	}
 	config, err := f.values.Load(processInput())
 	if err != nil {
 		return node.Config{}, nil, f.reword(err, err.Error())

@@ -60,7 +60,7 @@ func (f *flags) parse(args []string, own *flag.FlagSet, help io.Writer) error {
 	all.AddGoFlagSet(own)
 	f.AddTo(all) // This skips the names that are taken.
 	if err := all.Parse(withTwoDashes(args, all)); err != nil {
-		return fmt.Errorf("%w: see %s --help", err, program)
+		return fmt.Errorf("%w: see %s --help", settings.CheckParseError(err), program)
 	}
 	if all.NArg() > 0 {
 		return fmt.Errorf("unexpected argument %q: see %s --help", all.Arg(0), program)

@@ -10,6 +10,8 @@ import (
 	"os"
 	"strings"
 
+	"github.com/spf13/pflag"
+
 	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
 	"github.com/oarlock/oarlock/node/internal/upper/service/settings"
@@ -20,6 +22,9 @@ import (
 // precedence. There is no flag for the token itself, because other users can read a process's
 // arguments.
 func (r *run) connect() error {
+	if err := r.checkSettings("token-file"); err != nil {
+		return err
+	}
 	addresses := splitAddresses(cmp.Or(r.url, settings.ListVariable("url"), r.opts.URL))
 	if len(addresses) == 0 {
 		return errors.New("no cluster is selected: set OARLOCK_URL or --url to the address of a node's admin API")
@@ -49,6 +54,15 @@ func (r *run) connect() error {
 		r.clients = append(r.clients, &admin.Client{URL: strings.TrimSuffix(u.String(), "/"), Token: token, HTTP: client})
 	}
 	return nil
+}
+
+// checkSettings applies settings.Check to the settings of every connection, and to the other named ones.
+func (r *run) checkSettings(others ...string) (err error) {
+	given := map[string]string{"url": r.url, "token-file": r.tokenFile, "ca-file": r.caFile, "cert-file": r.certFile, "key-file": r.keyFile}
+	for _, name := range append(others, "url", "ca-file", "cert-file", "key-file") {
+		err = errors.Join(err, settings.Check(&pflag.Flag{Name: name}, given[name]))
+	}
+	return err
 }
 
 // parseAddress parses the address of an admin API. An address without a scheme gets the given scheme.

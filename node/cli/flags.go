@@ -31,6 +31,7 @@ func (r *run) checkLifetime(flag string, d time.Duration) error {
 // explainDashes adds a hint to the error for an argument, such as -1, that was taken for a flag.
 func explainDashes(root *cobra.Command) {
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		err = settings.CheckParseError(err)
 		_, unknown := errors.AsType[*pflag.NotExistError](err)
 		if _, malformed := errors.AsType[*pflag.InvalidSyntaxError](err); unknown || malformed {
 			// The long usage text would distract from the hint.

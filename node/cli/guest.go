@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +18,10 @@ import (
 )
 
 // A guest is the node of lock and once. See base.Config.Guest.
-type guest struct{ *node.Node }
+type guest struct {
+	*node.Node
+	hasCredentials bool
+}
 
 func openGuest(ctx context.Context, c node.Config) (*guest, error) {
 	if strings.Trim(strings.Join(c.Join, ""), ", ") == "" {
@@ -25,7 +29,8 @@ func openGuest(ctx context.Context, c node.Config) (*guest, error) {
 	}
 	// No node ever connects to a guest, so its port stays on loopback.
 	c.Name, c.NoReplicas, c.Bind = "guest", true, "127.0.0.1:0"
-	if c.Insecure || c.Secret != nil || c.TLS != nil {
+	hasCredentials := c.Secret != nil || c.TLS != nil
+	if c.Insecure || hasCredentials {
 		c.Advertise = "guest.invalid:0"
 	} else if hasRemoteSeed(ctx, c.Join) {
 		return nil, errors.New("--join names another machine: give --secret-file, or --insecure for a cluster without a secret")
@@ -34,7 +39,7 @@ func openGuest(ctx context.Context, c node.Config) (*guest, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &guest{n.(*node.Node)}, nil
+	return &guest{Node: n.(*node.Node), hasCredentials: hasCredentials}, nil
 }
 
 // hasRemoteSeed reports whether a seed has only addresses beyond loopback. node.Open refuses that too,
@@ -58,6 +63,13 @@ func (g *guest) unreachable(after time.Duration, err error) error {
 	err = fmt.Errorf("found no cluster within %v", after)
 	for _, s := range status.SeedErrors {
 		err = fmt.Errorf("%w\n--join %s: %s", err, s.Addr, s.Err)
+	}
+	// A node with a secret closes a plaintext connection without an answer. Only the text of that error is known.
+	hungUp := func(s node.SeedError) bool {
+		return regexp.MustCompile(`reset by peer|broken pipe|EOF`).MatchString(s.Err)
+	}
+	if !g.hasCredentials && slices.ContainsFunc(status.SeedErrors, hungUp) {
+		err = fmt.Errorf("%w\nthe cluster probably has a secret or TLS, and this command has neither: set OARLOCK_SECRET or --secret-file", err)
 	}
 	if len(status.Members) > 1 {
 		err = fmt.Errorf("%w\nthe nodes have not formed a cluster yet, or cannot be reached at the addresses that they advertise", err)

@@ -204,9 +204,13 @@ func (s *site) testNoOverlap(t *testing.T, n *node.Node) {
 	})
 	run("LongerThanTTL", func(t *testing.T) { s.oarlock(t, "lock --ttl 4s long -- sleep 5").exits(0, "^$") })
 	run("Timeout", func(t *testing.T) { s.oarlock(t, "lock --timeout 2s slow -- sleep 100").exits(124, "--timeout") })
-	for flag, want := range map[string]string{"--secret-file token": "authentication", "--cluster-name other": "names differ"} {
+	for flag, want := range map[string]string{"--secret-file token": "different secret", "--cluster-name other": "names differ"} {
 		run("Refused", func(t *testing.T) { s.oarlock(t, "lock --connect-timeout 4s "+flag+" a -- true").exits(125, want) })
 	}
+	run("NoSecret", func(t *testing.T) {
+		const command = "env -u OARLOCK_SECRET -u OARLOCK_SECRET_FILE oarlock lock --connect-timeout 4s a -- true"
+		s.oarlock(t, "lock no-secret -- "+command).exits(125, "probably has a secret")
+	})
 }
 
 // Holders and waiters outlast an election, and a holder without a quorum ends in time.

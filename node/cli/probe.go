@@ -49,6 +49,9 @@ default of --listen for OARLOCK_BIND.`,
 }
 
 func (r *run) askProbe(route string) error {
+	if err := r.checkSettings("listen", "bind"); err != nil {
+		return err
+	}
 	addresses := splitAddresses(r.probeAddress())
 	if len(addresses) != 1 {
 		return errors.New("a probe is for one process: give its address with --url or OARLOCK_LISTEN")

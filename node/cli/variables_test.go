@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -49,6 +50,44 @@ func TestTagsFlag(t *testing.T) {
 		got := map[string]string{}
 		if err := settings.TagsFlag(got).Set(settings.ListVariable("tags")); fmt.Sprint(got) != "map["+want+"]" || (err != nil) != (want == "") {
 			t.Errorf("%s: got %v, %v, want %s", text, got, err, want)
+		}
+	}
+}
+
+// An environment file with the wrong line ends puts its later lines into a setting. No error prints them.
+func TestVariables_ControlCharacters(t *testing.T) {
+	t.Chdir(t.TempDir())
+	commands := map[string][]string{
+		"status":                      {"url=http://127.0.0.1:1", "url=127.0.0.1:1,", "token-file=f", "ca-file=f", "cert-file=f", "key-file=f"},
+		"probe live":                  {"url=http://127.0.0.1:1/admin", "listen=127.0.0.1:1", "bind=127.0.0.1:1"},
+		"serve":                       {"dir=d", "name=a", "shards=4", "join=127.0.0.1:1", "tags=a=b", "listen=127.0.0.1:0", "old-secret-file=f", "log-level=info"},
+		"lock --timeout 1s a -- true": {"join=127.0.0.1:1", "cluster-name=a", "secret-file=f", "tls-ca-file=f"},
+	}
+	for command, all := range commands {
+		for _, setting := range all {
+			for _, lineEnd := range []string{"\r", "\n", "\u0085", "\x1e"} {
+				name, value, _ := strings.Cut(setting, "=")
+				value += lineEnd + "OARLOCK_SECRET=hush,hush" + lineEnd
+				args := strings.Fields(command)
+				check := func(t *testing.T, args ...string) {
+					var out strings.Builder
+					cmd := New(nil)
+					cmd.SetOut(&out)
+					cmd.SetErr(&out)
+					cmd.SetArgs(args)
+					err := cmd.ExecuteContext(t.Context())
+					if got := fmt.Sprint(&out, err); strings.Contains(got, "hush") || !strings.Contains(got, `"...`) {
+						t.Errorf("%s with %s = %q: got %s, want the value up to its control character", command, name, value, got)
+					}
+				}
+				t.Run("Variable", func(t *testing.T) {
+					t.Setenv("OARLOCK_"+strings.ToUpper(strings.ReplaceAll(name, "-", "_")), value)
+					check(t, args...)
+				})
+				if command != "probe live" && name != "tags" {
+					t.Run("Flag", func(t *testing.T) { check(t, slices.Insert(args, 1, "--"+name, value)...) })
+				}
+			}
 		}
 	}
 }

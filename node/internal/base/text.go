@@ -2,6 +2,7 @@ package base
 
 import (
 	"cmp"
+	"strconv"
 	"strings"
 	"unicode"
 )
@@ -17,6 +18,20 @@ func DescribeDelayCause(cause string) string {
 		"busy": "busy processes", "pauses": "pauses of processes", "slow_disk": "slow disks", "network": "a slow network",
 	}
 	return cmp.Or(words[cause], cause)
+}
+
+// HasControl reports whether s has a control character, such as a line break.
+func HasControl(s string) bool { return strings.ContainsFunc(s, unicode.IsControl) }
+
+// QuoteSetting quotes the value of a setting for an error, up to its first control character. The rest may
+// be the following lines of an environment file whose line ends were not recognized, including a secret.
+func QuoteSetting(s string) string {
+	for i, r := range s {
+		if end := i + len(string(r)); unicode.IsControl(r) && end < len(s) {
+			return strconv.Quote(s[:end]) + "..."
+		}
+	}
+	return strconv.Quote(s)
 }
 
 // Unquote removes the whitespace and the pair of quotes that flags, environment files and

@@ -44,7 +44,7 @@ func resolve(disk vfs.FS, typed string) (string, error) {
 		path, err = absolute(path)
 	}
 	if err != nil {
-		return "", fmt.Errorf("%w: Config.Dir = %q: %w", base.ErrInvalid, typed, err)
+		return "", fmt.Errorf("%w: Config.Dir = %s: %w", base.ErrInvalid, base.QuoteSetting(typed), err)
 	}
 	return path, nil
 }

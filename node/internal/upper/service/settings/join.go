@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
 )
 
@@ -55,13 +56,21 @@ func (j *Join) Given(name string) bool { return j.Set.Changed(name) || Variable(
 // readEnvironment sets each flag that was not given from its variable, unless that is empty.
 func (j *Join) readEnvironment() (err error) {
 	j.Set.VisitAll(func(f *pflag.Flag) {
+		given := ""
+		if f.Changed {
+			given = f.Value.String()
+		}
+		if bad := Check(f, given); bad != nil {
+			err = errors.Join(err, bad)
+			return
+		}
 		value := Variable(f.Name)
 		if f.Value.Type() == "list" || f.Name == "join" {
 			value = ListVariable(f.Name)
 		}
 		if value != "" && !f.Changed {
 			if bad := f.Value.Set(value); bad != nil {
-				err = errors.Join(err, fmt.Errorf("%s=%q: %w", variableOf(f.Name), value, bad))
+				err = errors.Join(err, fmt.Errorf("%s=%s: %w", variableOf(f.Name), base.QuoteSetting(value), bad))
 			}
 		}
 	})
