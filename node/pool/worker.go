@@ -51,12 +51,15 @@ type worker struct {
 	mu    sync.Mutex // guards the fields below, and additions to held
 	tasks map[*task]struct{}
 	last  map[partitionID]*slot // each partition's latest slot, until it has ended
+	// overdue has the partitions whose work has outlasted their handover or loss by DrainTimeout.
+	overdue map[partitionID]bool
 }
 
 func newWorker(p *Pool) *worker {
 	w := &worker{
 		Pool: p, shardStates: make([]shardState, p.shards+1), shuttingDown: make(chan struct{}), finished: make(chan struct{}),
-		tasks: map[*task]struct{}{}, last: map[partitionID]*slot{}, newestStep: syncx.NewSharedCall[uint64](),
+		tasks: map[*task]struct{}{}, last: map[partitionID]*slot{}, overdue: map[partitionID]bool{},
+		newestStep: syncx.NewSharedCall[uint64](),
 	}
 	w.wanted, w.dismiss = context.WithCancel(context.WithoutCancel(p.life))
 	w.beginShutdown = sync.OnceFunc(func() { close(w.shuttingDown) })

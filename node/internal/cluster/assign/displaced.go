@@ -82,7 +82,7 @@ func (p *planner) passOn(displaced []displacement) {
 			if b.replaces {
 				limit += b.share * p.DeadBand / 2
 			}
-			return b.load+p.Loads[d.partition] <= limit
+			return b.load+p.Loads[d.partition] <= limit && b.canRun(d.partition)
 		})
 		if to != nil {
 			i, _ := slices.BinarySearchFunc(d.bin.partitions, d.partition, p.lighter)

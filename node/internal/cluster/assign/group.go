@@ -20,7 +20,8 @@ func Group(in Input, moves []Move) {
 	zones := map[string]string{}
 	for _, w := range in.Workers {
 		zones[w.ID] = w.Zone
-		if w.Restriction.Closed { // A trial needs the very partition that it has asked for.
+		// A trial needs the very partition that it has asked for, and a blocked worker cannot run just any.
+		if w.Restriction.Closed || w.Blocked != "" {
 			gives[w.ID] = true
 		}
 	}

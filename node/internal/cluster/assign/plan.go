@@ -26,6 +26,8 @@ type Worker struct {
 	Tier int
 	// Restriction applies to an active worker whose work fails.
 	Restriction Restriction
+	// Blocked has the partitions that the worker cannot run. It gets them only if no other worker has room.
+	Blocked Units
 	// Surplus is how many partitions more than its exact share the worker has in other pools. The
 	// partitions that do not divide evenly go to the workers with the least.
 	Surplus float64
@@ -107,6 +109,7 @@ func Plan(in Input) []Move {
 	for _, o := range orphans {
 		p.next[o.partition] = Slot{"", NoRoom}
 	}
+	p.avoidBlocked()
 	var moves []Move
 	for partition, slot := range p.next {
 		if slot.Worker != in.Table[partition].Worker {
@@ -255,7 +258,14 @@ func (p *planner) evenCounts() {
 				break
 			}
 			limit := max(min(to.share-to.load, from.load-from.share), lightest)
-			p.move(from, p.countUpTo(from, limit)-1, to, Count)
+			i := p.countUpTo(from, limit) - 1
+			for i >= 0 && !to.canRun(from.partitions[i]) {
+				i--
+			}
+			if i < 0 {
+				break
+			}
+			p.move(from, i, to, Count)
 			open.filled(to)
 		}
 	}

@@ -38,7 +38,8 @@ func (p *planner) shed(from *bin) bool {
 	best, bestGain := -1, max(p.Price, from.load*rounding)
 	for i := max(above-1, 0); i <= above && i < len(from.partitions); i++ {
 		load := p.Loads[from.partitions[i]]
-		if gain := from.load - weight*max(from.pressure(-load), to.pressure(load)); gain > bestGain {
+		gain := from.load - weight*max(from.pressure(-load), to.pressure(load))
+		if gain > bestGain && to.canRun(from.partitions[i]) {
 			best, bestGain = i, gain
 		}
 	}
