@@ -11,7 +11,7 @@ KILLS ?= 50
 SOAK  ?= 13m
 
 previous  := $(shell tail -n 1 .ci/releases | cut -d ' ' -f 1)
-scenarios := cluster locks ownership placement process records recovery
+scenarios := cluster functions locks ownership placement process records recovery
 quarters  := 0 1 2 3
 
 # These ranges divide a test's seeds by their last digit.

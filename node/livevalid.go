@@ -28,7 +28,8 @@ func (t Typed[T]) decodeLive(b []byte) (T, error) {
 
 func (t Typed[T]) encodesAsNull(v T) bool {
 	var b []byte
-	err := catchPanic(func() (err error) {
+	// The log gets no panic, because Encode need not expect the zero value.
+	err := Typed[T]{}.protect(func() (err error) {
 		if t.Encode != nil {
 			b, err = t.Encode(v)
 		} else {

@@ -31,7 +31,7 @@ func (t Typed[T]) Update(ctx context.Context, key string, fn func(old T, found b
 			original = t.original(old, &v)
 		}
 		if t.Decode == nil {
-			if err := catchPanic(func() error { return codec.CheckNumbers[T](old) }); err != nil {
+			if err := t.protect(func() error { return codec.CheckNumbers[T](old) }); err != nil {
 				return nil, fmt.Errorf("%w: %w", ErrBadValue, err)
 			}
 		}
@@ -90,7 +90,7 @@ func (t Typed[T]) original(stored []byte, v *T) *codec.Original {
 		return nil
 	}
 	var known []byte
-	err := catchPanic(func() (err error) {
+	err := t.protect(func() (err error) {
 		known, err = json.Marshal(*v)
 		return err
 	})
@@ -102,7 +102,7 @@ func (t Typed[T]) original(stored []byte, v *T) *codec.Original {
 
 // keepUnknown adds the unknown fields of o to changed, which is the encoding of v.
 func (t Typed[T]) keepUnknown(o *codec.Original, v T, changed []byte) (merged []byte, err error) {
-	err = catchPanic(func() error {
+	err = t.protect(func() error {
 		merged = codec.KeepUnknown(o, &v, changed, t.decodeUnvalidated)
 		return nil
 	})

@@ -23,15 +23,22 @@ func TestMain(m *testing.M) {
 		runChild()
 		return
 	}
+	if setting := os.Getenv(deadlyVariable); setting != "" {
+		runDeadlyChild(setting)
+		return
+	}
 	testenv.Isolated{M: m}.Run()
+}
+
+// exitWithParent ends the process if the test has died.
+func exitWithParent() {
+	io.Copy(io.Discard, os.Stdin)
+	os.Exit(3)
 }
 
 // runChild is a service with a plain handler and a forwarded one.
 func runChild() {
-	go func() { // Ends the process if the test has died.
-		io.Copy(io.Discard, os.Stdin)
-		os.Exit(3)
-	}()
+	go exitWithParent() // Stops with the process.
 	partitions := flag.Int("partitions", 0, "run the tasks in a pool")
 	fatal := flag.String("fatal", "", "fail with this message")
 	app.Main(func(ctx context.Context, a *app.App) (err error) {

@@ -58,6 +58,9 @@ type Service struct {
 // name, Config.Logger to slog.Default, and Config.Advertise to the address that leads to the seeds. To find
 // that among several addresses, Open waits until a seed resolves. If DNS lists only healthy processes, answer
 // the health check before calling Open, or set Advertise. The errors are those of node.Open.
+//
+// Open directs Go's crash report to Config.Dir, so that the next process can name the key that has crashed this
+// one. A later call of debug.SetCrashOutput replaces that output.
 func Open(ctx context.Context, config node.Config, server *http.Server, opts *ServiceOptions) (*Service, error) {
 	opts = cmp.Or(opts, &ServiceOptions{})
 	b, err := opts.budget(config)
@@ -80,6 +83,7 @@ func Open(ctx context.Context, config node.Config, server *http.Server, opts *Se
 		config.Logger.Warn("a shutdown may cut requests and tasks short: raise the shutdown timeout or lower the drain timeout",
 			"timeout", b.total, "needed", b.needed())
 	}
+	guardAgainstCrashes(i.Node)
 	s := newService(ctx, i, b, opts.flags.paused())
 	s.server = server
 	return s, nil

@@ -23,6 +23,7 @@ type work struct {
 }
 
 func (w *work) run(ctx context.Context, i *service.Instance) error {
+	guardAgainstCrashes(i.Node)
 	w.service = newService(ctx, i, w.budget, w.paused)
 	if b := w.budget; b.total < b.needed() {
 		w.log.Warn("a shutdown may cut requests and tasks short: raise --shutdown-timeout or lower --drain-timeout",

@@ -49,7 +49,7 @@ func hold(ctx context.Context, s space, fn func(context.Context, node.Token) err
 		return err
 	}
 	tracked := &base.TrackedContext{Context: lock.Context(ctx)}
-	if err := tracked.Result(fn(tracked, lock.Token())); err != nil {
+	if err := tracked.Result(base.UsableError(fn(tracked, lock.Token()))); err != nil {
 		return err
 	}
 	releasing := base.InBackground(context.WithoutCancel(ctx)) // An overload must not refuse this write.

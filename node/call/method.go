@@ -91,6 +91,7 @@ func (m Method[Req, Resp]) adapt(t *call.Target, fn func(context.Context, string
 		err = errNoReturn
 		defer span.End(&err)
 		result, err := fn(ctx, q.Key, request)
+		err = base.UsableError(err)
 		if encoded, ok := err.(call.EncodedError); ok {
 			err = encoded.Err
 		} else if err != nil {

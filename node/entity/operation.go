@@ -79,7 +79,8 @@ func adapt[S, Req, Resp any](k *Kind[S], fn func(context.Context, *Entity[S], Re
 //     node.ErrBadValue.
 //   - After any other error, the entity is unchanged too. Those are the errors of call.Method.Call,
 //     [ErrCycle], node.ErrNoSpace, and node.ErrBadValue for state that the holder cannot decode.
-//     node.ErrOverloaded also means that the key is too busy to answer before the deadline.
+//     node.ErrOverloaded also means that the key is too busy to answer before the deadline, or that its
+//     holder pauses it because calls to it have crashed that process.
 //
 // On the holder, the handler runs in the caller's goroutine, and Call does not return before it does.
 func (o *Operation[Req, Resp]) Call(ctx context.Context, key string, request Req) (Resp, error) {

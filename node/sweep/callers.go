@@ -3,10 +3,10 @@ package sweep
 import (
 	"context"
 	"errors"
-	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 const (
@@ -20,6 +20,8 @@ var errExited = errors.New("the function has exited its goroutine")
 
 // callers are the goroutines that call the user's functions for all parts of a node. The type is safe for concurrent use.
 type callers struct {
+	rt          *base.Runtime
+	loop        string
 	concurrency int
 	timeout     time.Duration
 	wait        func(context.Context) error // Loop.Wait
@@ -33,8 +35,11 @@ type callers struct {
 	waitedAt atomic.Int64 // when Wait last slowed a call down noticeably, by the worker's clock
 }
 
-func startCallers(l Loop, c *clock, w *warnings) *callers {
-	all := &callers{concurrency: l.Concurrency, timeout: l.Timeout, wait: l.Wait, clock: c, calls: make(chan call), retries: make(chan call)}
+func startCallers(rt *base.Runtime, l Loop, c *clock, w *warnings) *callers {
+	all := &callers{
+		rt: rt, loop: l.Name, concurrency: l.Concurrency, timeout: l.Timeout, wait: l.Wait, clock: c,
+		calls: make(chan call), retries: make(chan call),
+	}
 	all.stuck.init(l, w)
 	for i := range l.Concurrency {
 		go all.serve(i%2 == 0) // Stops after stop, when it is idle.
@@ -76,7 +81,7 @@ func (all *callers) execute(c call, replace func()) (inPlace bool) {
 	var waited time.Duration
 	if res.err == nil && c.waitCtx != nil {
 		res.inWait = true
-		res, inPlace = all.supervise(c.waitCtx, all.wait, c, res, replace)
+		res, inPlace = all.supervise(c.waitCtx, c, res, replace)
 		if !inPlace {
 			return false
 		}
@@ -88,7 +93,7 @@ func (all *callers) execute(c call, replace func()) (inPlace bool) {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, all.timeout)
 	defer cancel()
-	res, inPlace = all.supervise(ctx, c.fn, c, result{keys: c.keys, began: res.began.Add(waited)}, replace)
+	res, inPlace = all.supervise(ctx, c, result{keys: c.keys, began: res.began.Add(waited)}, replace)
 	if waited > 0 && waited > time.Since(res.began)/waitShare {
 		all.waitedAt.Store(all.clock.now().UnixNano())
 	}
@@ -98,39 +103,21 @@ func (all *callers) execute(c call, replace func()) (inPlace bool) {
 	return inPlace
 }
 
-// supervise runs one function of a call, and returns res with the outcome. If the function outlasts its context or
-// exits its goroutine, supervise sends the call's result itself, and replaces the caller.
-func (all *callers) supervise(ctx context.Context, fn func(context.Context) error, c call, res result, replace func()) (_ result, inPlace bool) {
-	outcome := func(err error) result {
-		res := res
-		res.err = err
-		res.timedOut = err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded)
-		if err != nil && res.inWait {
-			res.isWaitEnded = ctx.Err() != nil
-			res.err = fmt.Errorf("the loop's Wait has failed: %w", err)
-		}
-		return res
-	}
-	// Either the function's end or the end of the grace decides, whichever comes first.
-	var first sync.Once
-	abandon := func(err error) {
-		first.Do(func() {
-			all.stuck.change(c, 1)
-			c.results <- outcome(err)
-			replace()
-		})
-	}
-	stop := context.AfterFunc(ctx, func() { time.AfterFunc(grace, func() { abandon(errStuck) }) })
+// supervise runs Wait or the function of a call, and returns res with the outcome. If the function outlasts its
+// context or exits its goroutine, supervise sends the call's result itself, and replaces the caller.
+func (all *callers) supervise(ctx context.Context, c call, res result, replace func()) (_ result, inPlace bool) {
+	s := &supervision{callers: all, ctx: ctx, call: c, res: res, replace: replace}
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(grace, func() { s.abandon(errStuck) }) })
 	defer stop()
 	defer func() {
 		if !inPlace {
-			abandon(errExited) // This has an effect only after runtime.Goexit.
+			s.abandon(errExited) // This has an effect only after runtime.Goexit.
 			all.stuck.change(c, -1)
 		}
 	}()
-	err := protect(ctx, all.timeout, fn)
-	first.Do(func() { inPlace = true })
-	return outcome(err), inPlace
+	err := s.run()
+	s.decided.Do(func() { inPlace = true })
+	return s.outcome(err), inPlace
 }
 
 // callAndWait makes a call as soon as a caller is free, unless ctx ends first.

@@ -3,6 +3,8 @@ package base
 import (
 	"context"
 	"fmt"
+
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 )
 
 type callbackKey struct{}
@@ -30,4 +32,32 @@ func DescribeOwn(name string) string {
 		return "Own"
 	}
 	return fmt.Sprintf("Own %q", name)
+}
+
+// Describe names the function of some work for people. The result suits Redact.
+func (w Work) Describe() string {
+	switch w.Kind {
+	case WorkOwn:
+		return fmt.Sprintf("the callback of %s for shard %s", DescribeOwn(w.Name), w.Key)
+	case WorkPool:
+		return fmt.Sprintf("the callback of pool %q for partition %s", w.Name, w.Key)
+	case WorkLead:
+		return fmt.Sprintf("the function of Lead %.128q", w.Name)
+	case WorkJob:
+		return fmt.Sprintf("the function of RunOnce %.128q", w.Key)
+	case WorkCron:
+		if loop, ok := keyspace.LoopOf(w.Name); ok {
+			return fmt.Sprintf("Finished of loop %q", loop)
+		}
+		return fmt.Sprintf("the function of cron schedule %q", w.Name)
+	case WorkSync:
+		return fmt.Sprintf("Sync of task set %q", w.Name)
+	case WorkListing:
+		return fmt.Sprintf("the listing of loop %q", w.Name)
+	case WorkLoop:
+		return fmt.Sprintf("the function of loop %q for key %.128q", w.Name, w.Key)
+	case WorkTask:
+		return fmt.Sprintf("the task of set %q for key %.128q", w.Name, w.Key)
+	}
+	return fmt.Sprintf("the %s handler of kind %q for key %.128q", w.Kind, w.Name, w.Key)
 }

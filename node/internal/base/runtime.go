@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/base/crash"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/base/timing"
 	"github.com/oarlock/oarlock/node/internal/env"
@@ -50,10 +51,11 @@ type Runtime struct {
 	// Fail stops the node because it cannot continue. It does not block.
 	Fail func(error)
 
-	timings atomic.Pointer[timing.Timings]
-	cancel  context.CancelCauseFunc
-	lines   logbridge.Lines
-	repeats logbridge.Repeats
+	suspects atomic.Pointer[crash.Suspects]
+	timings  atomic.Pointer[timing.Timings]
+	cancel   context.CancelCauseFunc
+	lines    logbridge.Lines
+	repeats  logbridge.Repeats
 
 	mu       sync.Mutex // guards the fields below
 	stopping bool

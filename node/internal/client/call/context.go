@@ -2,6 +2,7 @@ package call
 
 import (
 	"context"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,7 +12,7 @@ import (
 )
 
 // A handlerContext ends with the caller's context, at the deadline, when the hold is lost and when
-// the handler returns. It has none of the caller's values, so that a handler behaves the same on
+// the handler returns. It has none of the caller's values but its pprof labels, so that a handler behaves the same on
 // every node.
 //
 // A timer and two registrations cost more than the rest of a local call. They are created only if
@@ -40,6 +41,10 @@ func (c *handlerContext) Value(key any) any {
 		return c.enclosing()
 	case handlerKey, base.RecheckKey:
 		return c
+	}
+	// A local handler runs on its caller's goroutine, whose pprof labels must outlast an entity's label.
+	if key != nil && reflect.TypeOf(key).PkgPath() == "runtime/pprof" {
+		return c.caller.Value(key)
 	}
 	if v := c.hold.Attach(context.Background()).Value(key); v != nil {
 		return v

@@ -3,9 +3,9 @@ package call
 import (
 	"context"
 	"fmt"
-	"runtime/debug"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/client/router"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -73,17 +73,17 @@ func (s *Service) run(ctx context.Context, deadline time.Time, h *handler, hold 
 	}
 	defer h.running.remove(len(q.Body))
 	reply = &wire.CallReply{}
-	defer func() {
-		if value := recover(); value != nil {
-			reply.Status, reply.Body = wire.CallReply_PANICKED, fmt.Append(nil, value)
-			s.rt.Log.Error("recovered from a panic in a call's handler", "method", q.Method, "panic", string(reply.Body), "stack", string(debug.Stack()))
-		}
-		if reply.Status != wire.CallReply_OK {
-			reply.Body = reply.Body[:min(len(reply.Body), maxErrorText)]
-		}
-		c.end()
-	}()
-	h.fn(c, q, reply)
+	defer c.end()
+	err := base.Protect(s.rt.Log, base.Work{Kind: base.WorkCall, Name: q.Method, Key: q.Key}, func() error {
+		h.fn(c, q, reply)
+		return nil
+	})
+	if p, panicked := err.(*base.PanicError); panicked {
+		reply.Status, reply.Body = wire.CallReply_PANICKED, []byte(p.Value)
+	}
+	if reply.Status != wire.CallReply_OK {
+		reply.Body = reply.Body[:min(len(reply.Body), maxErrorText)]
+	}
 	if reply.Status == wire.CallReply_FAILED && len(reply.Declared) == 0 && c.interrupted() {
 		reply.Status = wire.CallReply_UNKNOWN // The error is no answer: the handler was cut short.
 	}

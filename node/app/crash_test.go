@@ -1,0 +1,91 @@
+//go:build integration
+
+package app_test
+
+import (
+	"context"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node/app"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/crash"
+	"github.com/oarlock/oarlock/node/internal/bridge"
+)
+
+const taskReport = "panic: bug\n\n" + `goroutine 7 [running labels:{"oarlock.key": "acme", "oarlock.kind": "task", "oarlock.name": "tenants"}]:` + "\n"
+
+// startAfter starts a service in a directory with the given files, and returns its warnings about crashes and its log.
+func startAfter(t *testing.T, dir string, files map[string]string) (warnings []string, log string) {
+	t.Helper()
+	for name, content := range files {
+		path := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	var l logBuffer
+	args := []string{"--dir", dir, "--bind=127.0.0.1:0", "--http=127.0.0.1:0", "--listen=127.0.0.1:0", "--bootstrap=1", "--shards=1"}
+	err := l.run(ctx, args, func(_ context.Context, a *app.App) error {
+		defer stop()
+		warnings = bridge.Of(a.Node).Runtime.Failures.Warnings()
+		return nil
+	})
+	if err != nil {
+		t.Fatalf("%v\n%s", err, &l)
+	}
+	return warnings, l.String()
+}
+
+// Each report counts once, for the executable that has written it, and its key is hidden like any other.
+func TestRun_CountsCrashes(t *testing.T) {
+	t.Parallel()
+	const once = `the task of set "tenants" for key "acme" has crashed the process`
+	const twice = once + " 2 times, so this node pauses that work for 5m0s"
+	earlier, _ := json.Marshal(crash.History{Executable: "old", Records: []crash.Record{
+		{Label: crash.NewLabel("task", "tenants", "acme"), Executable: "old", Count: 3, Last: time.Now()},
+	}})
+	dir := t.TempDir()
+	for _, step := range []struct {
+		name  string
+		files map[string]string
+		want  string
+	}{
+		{"a new directory", nil, ""},
+		{"a crash without a label", map[string]string{"crash.txt": "panic: bug\n\ngoroutine 7 [running]:\n"}, ""},
+		{"a crash", map[string]string{"crash.txt": taskReport}, once},
+		{"a restart", nil, once},
+		{"a second crash", map[string]string{"crash.txt": taskReport}, twice},
+		{"a crash of another executable", map[string]string{"crash.txt": taskReport, "crashes.json": string(earlier)}, once},
+		{"a restart of the new executable", nil, ""},
+	} {
+		warnings, log := startAfter(t, dir, step.files)
+		got := strings.Join(warnings, "\n")
+		if logged := strings.Contains(log, "acme"); got != step.want || logged != (step.files["crash.txt"] == taskReport) {
+			t.Errorf("after %s: got the warnings %q, want %q; the log is:\n%s", step.name, got, step.want, log)
+		}
+		if redacted := base.Redact(got); strings.Contains(redacted, "acme") {
+			t.Errorf("after %s: got %q for a reader without permission", step.name, redacted)
+		}
+	}
+}
+
+// Trouble with the files is logged, and the service starts.
+func TestRun_UnusableCrashFiles(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"crashes.json", "crashes.json/directory", "last-crash.txt/directory"} {
+		_, log := startAfter(t, t.TempDir(), map[string]string{name: "garbage", "crash.txt": taskReport})
+		if !strings.Contains(log, "cannot keep track of crashes") {
+			t.Errorf("with the file %s: got no warning in:\n%s", name, log)
+		}
+	}
+}

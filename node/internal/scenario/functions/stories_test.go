@@ -1,0 +1,209 @@
+//go:build integration
+
+package functions_test
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"runtime/pprof"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/entity"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/crash"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/nodetest"
+	"github.com/oarlock/oarlock/node/pool"
+	"github.com/oarlock/oarlock/node/sweep"
+	"github.com/oarlock/oarlock/node/task"
+)
+
+// Only a list that has used its context can have been cut short by its deadline.
+func TestSync_ListOutlastsItsDeadline(t *testing.T) {
+	for name, c := range map[string]struct {
+		stall    func(context.Context)
+		wantKept bool
+	}{
+		"UsesItsContext":    {func(ctx context.Context) { <-ctx.Done() }, true},
+		"IgnoresItsContext": {func(context.Context) { time.Sleep(70 * time.Second) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			kind{run: runSync}.try(t, func(r *trial) {
+				var first sync.Once
+				r.start(func(ctx context.Context) error {
+					first.Do(func() { c.stall(ctx) })
+					if r.calls.Load() > 1 {
+						<-ctx.Done()
+					}
+					return nil
+				})
+				time.Sleep(72 * time.Second)
+				_, err := must(task.New[int](r.n, workName, nil)).Get(r.ctx, workKey)
+				if (err == nil) != c.wantKept {
+					r.t.Errorf("the task that the list lacks: got %v, want it kept: %v", err, c.wantKept)
+				}
+			})
+		})
+	}
+}
+
+type panickyValue bool
+
+func (v panickyValue) MarshalJSON() ([]byte, error) {
+	if v {
+		panic(bug)
+	}
+	return []byte("false"), nil
+}
+
+// A value whose encoding panics holds up no other key.
+func TestSync_ValuePanics(t *testing.T) {
+	kind{run: runSync}.try(t, func(r *trial) {
+		set := must(task.Open[panickyValue](r.ctx, r.n, workName, nil))
+		go set.Sync(r.ctx, time.Minute, func(context.Context) (map[string]panickyValue, error) { // Stops with the trial.
+			return map[string]panickyValue{"bad": true, "good": false}, nil
+		})
+		time.Sleep(5 * time.Second)
+		if _, err := set.Get(r.ctx, "good"); err != nil {
+			r.t.Error(err)
+		}
+		r.log.Want(r.t, "recovered from a panic")
+	})
+}
+
+// An entity's handler borrows its caller's goroutine, and must give the caller's label back.
+func TestEntity_RestoresTheCallersLabel(t *testing.T) {
+	kind{run: runTask}.try(t, func(r *trial) {
+		k := must(entity.Open[int](r.ctx, r.n, "accounts", nil))
+		op := entity.Define(k, "read", func(context.Context, *account, int) (int, error) { return 0, nil })
+		go k.Serve(r.ctx) // Stops with the trial.
+		var after atomic.Pointer[crash.Label]
+		r.start(func(ctx context.Context) error {
+			pprof.Do(ctx, pprof.Labels("step", "call"), func(ctx context.Context) {
+				must(op.Call(ctx, "other", 0))
+				if label, header := ownLabel(); strings.Contains(header, "step") {
+					after.Store(&label)
+				}
+			})
+			return nil
+		})
+		time.Sleep(10 * time.Second)
+		if got, want := after.Load(), crash.NewLabel("task", workName, workKey); got == nil || *got != want {
+			r.t.Errorf("got the label %v, want %v and the user's label", got, want)
+		}
+	})
+}
+
+// Prepare runs under the label of its key, which moves despite a panic.
+func TestPrepare_Panics(t *testing.T) {
+	var log harness.Log
+	o := &nodetest.Options{Shards: 1, Config: func(_ int, c *node.Config) { c.Logger = log.Logger(hclog.Error) }}
+	harness.Run(t, 2, o, func(t *testing.T, c *nodetest.Cluster) {
+		prepare := func(_ context.Context, key string) error {
+			if got, _ := ownLabel(); got != crash.NewLabel(string(base.WorkTask), workName, key) {
+				t.Errorf("got the label %v for the key %s", got, key)
+			}
+			panic(bug)
+		}
+		var running [2]atomic.Int32
+		for i, n := range c.Nodes() {
+			set := must(task.Open[int](t.Context(), n, workName, &task.Options{PerKey: true, Prepare: prepare}))
+			must(0, set.Replace(t.Context(), map[string]int{"a": 1, "b": 1}))
+			go set.Run(t.Context(), func(ctx context.Context, _ *task.Task[int]) error { // Stops with the test.
+				running[i].Add(1)
+				defer running[i].Add(-1)
+				<-ctx.Done()
+				return nil
+			})
+			time.Sleep(10 * time.Second)
+		}
+		c.Await("a task on the second node", func() bool { return running[1].Load() == 1 })
+		log.Want(t, bug)
+	})
+}
+
+// The keys of a batch that has crashed run alone, and the other keys still share their calls.
+func TestLoop_CrashedBatchRunsKeyByKey(t *testing.T) {
+	kind{run: runDoBatch}.try(t, func(r *trial) {
+		suspect(r.n, 1, base.Work{Kind: base.WorkLoop, Name: workName}, "c", "d")
+		var mu sync.Mutex
+		var got []string
+		l := sweep.Loop{Name: workName, Every: time.Hour}
+		l.Keys = func(context.Context) ([]string, error) { return strings.Split("abcdef", ""), nil }
+		l.DoBatch = func(_ context.Context, _ sweep.Part, keys []string) error {
+			if label, _ := ownLabel(); label != crash.NewLabel("sweep", workName, keys...) {
+				r.t.Errorf("got the label %v for the keys %v", label, keys)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			got = append(got, strings.Join(keys, ""))
+			return nil
+		}
+		go l.Run(r.ctx, r.n) // Stops with the trial.
+		time.Sleep(20 * time.Second)
+		mu.Lock()
+		defer mu.Unlock()
+		slices.Sort(got)
+		if want := []string{"ab", "c", "d", "ef"}; !slices.Equal(got, want) {
+			r.t.Errorf("got the batches %q, want %q", got, want)
+		}
+	})
+}
+
+// A partition that returns to the node where its earlier callback hangs moves on, even after a doubling. The hanging
+// callback also takes up a place of OwnOptions.Max.
+func TestPool_PartitionAvoidsAHangingCallback(t *testing.T) {
+	for _, limit := range []int{0, 1, 2} {
+		t.Run(fmt.Sprint("Max", limit), func(t *testing.T) {
+			harness.Run(t, 3, &nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+				release := make(chan struct{})
+				var hung atomic.Bool
+				var running [3]atomic.Int32
+				own := func(i, limit int) *pool.Pool {
+					p := must(pool.Open(t.Context(), c.Node(i), workName, 3))
+					go p.Own(t.Context(), &pool.OwnOptions{Max: limit}, func(ctx context.Context, _ *pool.Partition) error { // Stops with the test.
+						running[i].Add(1)
+						<-ctx.Done()
+						running[i].Add(-1)
+						if i == 0 && context.Cause(ctx) == node.ErrLost && !hung.Swap(true) {
+							<-release
+						}
+						return nil
+					})
+					return p
+				}
+				own(0, limit)
+				own(1, 0)
+				p := own(2, 0)
+				wantRunning := func(when string, want int32) {
+					t.Helper()
+					time.Sleep(time.Minute)
+					if got := running[0].Load() + running[1].Load() + running[2].Load(); got != want {
+						t.Errorf("%s: got %d callbacks, want %d", when, got, want)
+					}
+				}
+				wantRunning("at first", 3)
+				c.Isolate(0)
+				time.Sleep(20 * time.Second)
+				c.Heal()
+				wantRunning("during the hang", 3)
+				if got := harness.Warnings(t, c.Node(1)); !strings.Contains(got, `pool "billing" for partition`) {
+					t.Errorf("got the warnings %q, want the hanging callback", got)
+				}
+				must(0, p.Resize(t.Context(), 6))
+				wantRunning("after a doubling", 6)
+				close(release)
+				c.Await("work on the first node", func() bool { return running[0].Load() == int32(cmp.Or(limit, 2)) })
+			})
+		})
+	}
+}
