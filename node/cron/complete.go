@@ -44,7 +44,7 @@ func (r *runner) completeMarked(st *state) error {
 			st.Marked = time.Time{}
 			break
 		}
-		st.Attempt = attempt{Due: due}
+		st.Attempt = r.line.attemptAt(st, due)
 		st.complete(r.line)
 	}
 	return r.broken

@@ -56,33 +56,9 @@ func (r *runner) reportZones(callers map[string]reading) {
 		r.failures().SetWarning(work, "")
 		return
 	}
-	var groups []string
-	for zone, nodes := range names {
-		slices.Sort(nodes)
-		groups = append(groups, fmt.Sprintf("%s on %s", zone, strings.Join(nodes, ", ")))
-	}
-	slices.Sort(groups)
 	const advice = "so only the nodes of one zone run it: give the schedule a location from time.LoadLocation"
-	zones := strings.Join(groups, "; ")
+	zones := listGroups(names)
 	if r.failures().SetWarning(work, fmt.Sprintf("%s uses time.Local, which differs (%s), %s", r.title(), zones, advice)) {
 		r.opts.Logger.Warn("cron schedule uses time.Local, which differs between nodes, "+advice, "zones", zones)
 	}
-}
-
-// offsetOf returns the UTC offset in seconds with which the attempts of st see the due time. A retry in another
-// zone could otherwise see another date than the first attempt.
-func (l *timeline) offsetOf(st *state, due time.Time) *int {
-	if st.Attempt.Offset != nil {
-		return st.Attempt.Offset
-	}
-	_, offset := due.In(l.own.loc).Zone()
-	return &offset
-}
-
-// zoneOf returns the location in which the function sees the due time of an attempt.
-func (l *timeline) zoneOf(a attempt) *time.Location {
-	if _, own := a.Due.In(l.own.loc).Zone(); a.Offset != nil && *a.Offset != own {
-		return time.FixedZone("", *a.Offset)
-	}
-	return l.own.loc
 }
