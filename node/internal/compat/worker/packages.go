@@ -26,6 +26,8 @@ func packages(ctx context.Context, n *node.Node, q protocol.Request) (r protocol
 		return asJSON(pool.Describe(ctx, n, q.Key))
 	case "run-schedule":
 		return r, runSchedule(n, q)
+	case "bill":
+		return r, bill(n, q)
 	case "pause-schedule":
 		return r, cron.Pause(ctx, n, q.Key)
 	case "schedule":
