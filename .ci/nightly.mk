@@ -23,7 +23,7 @@ kinds := \
 	virtual virtual-lasting virtual-work virtual-asleep virtual-rest mutants replay \
 	sick-work sick-crashes sick-crashes-rest sick-disks sick-rest $(scenarios:%=scenario-%) \
 	$(seed_digits:%=scenario-moves-%) scenario-own-0 scenario-own-1 \
-	model-walks model-rest deep-programs deep-public deep-log deep-rest \
+	model-walks model-rest cron-stories deep-programs deep-public deep-log deep-rest \
 	$(quarters:%=race-%) race-rest fuzz newest newest-quick stranger modules soak \
 	deploying kubernetes kubernetes-rest etcd proxy browser benchmarks
 
@@ -133,12 +133,16 @@ model-walks:
 model-rest:
 	$(deep) node/internal/shard/owner -skip ^TestModel_Walks
 
+cron-stories:
+	$(deep) node/cron -run '$(story_tests)'
+
 # These packages and tests have kinds of their own.
 covered := bench/chaos node/nodetest/replay $(addprefix node/internal/,compat raft/raftlog shard/owner scenario/sick $(scenarios:%=scenario/%))
 module_tests := ^Test(Beside|Embedding_Replacements)
 proxy_tests  := ^TestRolloutBehindHAProxy
+story_tests  := ^TestTimeline_Stories
 
-deep_tests = $(deep) . -skip '^TestMixed|$(module_tests)|$(proxy_tests)'
+deep_tests = $(deep) . -skip '^TestMixed|$(module_tests)|$(proxy_tests)|$(story_tests)'
 packages  := go list ./... | grep -v $(covered:%=-e '/oarlock/%$$')
 programs  := /oarlock($$|/bench|/docs|/examples)
 

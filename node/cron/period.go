@@ -67,7 +67,10 @@ func (s series) contains(t time.Time) bool { return s.next(t.Add(-1)).Equal(t) }
 
 // periodOf returns the period of a due time of the series.
 func (s series) periodOf(due time.Time) period {
-	_, p := s.onlyAround(s.dateOf(due))
+	only, p := s.onlyAround(s.dateOf(due))
+	if !only.Equal(due) { // A user's Schedule may count from its argument, and must not lose runs for that.
+		return periodNone
+	}
 	return p
 }
 
