@@ -3,6 +3,7 @@ package admin_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -43,6 +44,7 @@ func TestStatus_Loops(t *testing.T) {
 		want.Next = want.Round.Add(l.Every)
 		want.Parts = 1
 		want.Done = 1
+		want.Owing = 1
 		time.Sleep(15 * time.Second)
 		wantLoop(want, "round of 2000-01-01 00:00:00 running")
 		time.Sleep(30 * time.Second)
@@ -50,5 +52,22 @@ func TestStatus_Loops(t *testing.T) {
 		want.PartsFinished = 1
 		want.Failing = 1
 		wantLoop(want, "1 key failing")
+	})
+}
+
+// The status has all loops, although each needs a read from another node on a slow network.
+func TestStatus_ManyLoops(t *testing.T) {
+	harness.Run(t, 2, &nodetest.Options{Shards: 1, NoReplicas: 1, Delay: 20 * time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
+		const count = 60
+		for i := range count {
+			l := sweep.Loop{Name: fmt.Sprint("loop-", i), Every: time.Hour, Concurrency: 1}
+			l.Keys = func(context.Context) ([]string, error) { return []string{"acme"}, nil }
+			l.Do = func(context.Context, sweep.Part, string) error { return nil }
+			go l.Run(t.Context(), c.Node(0)) // Stops with the test.
+		}
+		time.Sleep(10 * time.Second)
+		if got := must(serve(t, c.Node(1), tokens()).Status(t.Context())).Loops; len(got) != count {
+			t.Errorf("got %d loops, want %d", len(got), count)
+		}
 	})
 }

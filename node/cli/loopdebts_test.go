@@ -37,7 +37,9 @@ func (p inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 // wantOutput runs a command against a node, and checks a part of its output or its error.
 func wantOutput(t *testing.T, n *node.Node, want string, args ...string) {
 	t.Helper()
-	allowAll := func(*http.Request) (admin.Access, error) { return admin.Access{Permissions: admin.AllPermissions()}, nil }
+	allowAll := func(*http.Request) (admin.Access, error) {
+		return admin.Access{Permissions: admin.AllPermissions()}, nil
+	}
 	cmd := New(&Options{URL: "http://localhost", HTTP: &http.Client{Transport: inProcess{admin.Handler(n, &admin.Options{Authorize: allowAll})}}})
 	var out strings.Builder
 	cmd.SetArgs(append(args, "--yes"))

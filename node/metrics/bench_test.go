@@ -3,9 +3,15 @@
 package metrics
 
 import (
+	"strconv"
 	"testing"
+	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/internal/upper/loops"
 )
 
 // A read on the owner is the cheapest call, so it shows the cost of counting best.
@@ -27,4 +33,31 @@ func BenchmarkGetAtOwner(b *testing.B) {
 	c := New(n, nil)
 	defer c.Close()
 	b.Run("Collector", get)
+}
+
+// Each node reads the records of all loops in a scrape, even if another node runs them.
+func BenchmarkScrape_Loops(b *testing.B) {
+	nodes := harness.OpenCluster(b, 3)
+	c := New(nodes[1], nil)
+	defer c.Close()
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(c)
+	scrape := func(b *testing.B) {
+		for b.Loop() {
+			if _, err := registry.Gather(); err != nil {
+				b.Fatal(err)
+			}
+		}
+	}
+	b.Run("0", scrape)
+	for i := range 200 {
+		l := idleLoop(strconv.Itoa(i))
+		l.Schedule = cron.Every(365 * 24 * time.Hour)
+		go l.Run(b.Context(), nodes[0]) // Stops with the benchmark.
+	}
+	for count := 0; count < 200; time.Sleep(time.Second) {
+		all, _ := loops.Describe(b.Context(), nodes[1])
+		count = len(all)
+	}
+	b.Run("200", scrape)
 }

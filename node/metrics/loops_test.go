@@ -92,3 +92,23 @@ func TestCollector_ScheduledLoop(t *testing.T) {
 		}
 	})
 }
+
+// A node that has never run a loop with a schedule reports the due round that no process runs.
+func TestCollector_UnattendedLoop(t *testing.T) {
+	harness.Run(t, 1, &nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		round := time.Now().Truncate(time.Minute).Add(time.Minute)
+		go idleLoop("billing").Run(t.Context(), c.Node(0)) // Stops with the node.
+		time.Sleep(5 * time.Second)
+		c.Shutdown(0)
+		c.Restart(0)
+		time.Sleep(time.Until(round.Add(10 * time.Second)))
+		collect(t, c.Node(0))().between(t, "loop_late_seconds{billing}", 10, 11)
+	})
+}
+
+func idleLoop(name string) sweep.Loop {
+	l := sweep.Loop{Name: name, Schedule: cron.Every(time.Minute), Concurrency: 1}
+	l.Keys = func(context.Context) ([]string, error) { return []string{"acme"}, nil }
+	l.Do = func(context.Context, sweep.Part, string) error { return nil }
+	return l
+}
