@@ -88,14 +88,18 @@ func TestSchedule_SkipEndsHang(t *testing.T) {
 				release = make(chan struct{})
 				sleepUntil(3*night + 5*time.Second)
 				f.wantWarning(want)
-				f.must(loops.Skip(t.Context(), f.Node(0), f.Name, dueOf(1)))
+				f.must(loops.Skip(t.Context(), f.Node(0), f.Name, dueOf(2)))
 				time.Sleep(3 * time.Second)
 				close(release)
 				time.Sleep(10 * time.Second)
+				rounds, err := sweep.History(t.Context(), f.Node(0), f.Name)
+				if err != nil || len(rounds) < 2 || !rounds[len(rounds)-2].Skipped {
+					t.Errorf("got %+v, %v, want a skip before the third night", rounds, err)
+				}
 				if s.Wait != nil {
-					f.wantNights(f.keys, 2, 3)
+					f.wantNights(f.keys, 3)
 				} else {
-					f.wantNights(f.keys, 1, 2, 3)
+					f.wantNights(f.keys, 1, 3)
 				}
 				f.wantHealth(node.VerdictHealthy, "")
 			})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -34,6 +35,8 @@ type mover struct {
 	worker *worker
 	tried  chan struct{} // is closed after the first attempt, so that a key gets its old rounds before a new round
 	wake   chan struct{}
+	// isClear says that the parts have all debts. See inbox.take.
+	isClear atomic.Bool
 }
 
 func (m *mover) init(w *worker) {
@@ -48,54 +51,81 @@ func (m *mover) run(ctx context.Context, keepsDebts bool) {
 			return
 		}
 	}
-	name := []byte(w.division().Name())
-	withdraw, err := w.node.Answer(loops.DivisionTopic(w.Name), func(context.Context, string, []byte) ([]byte, error) { return name, nil })
+	name := w.division().Name()
+	withdraw, err := w.node.Answer(loops.DivisionTopic(w.Name), func(_ context.Context, _ string, other []byte) ([]byte, error) {
+		if string(other) != name { // That pool may leave entries behind, as a canary does.
+			syncx.Wake(m.wake)
+		}
+		return []byte(name), nil
+	})
 	if err == nil { // The topic is valid, and only this worker has it.
 		defer withdraw()
 	}
 	markTried := sync.OnceFunc(func() { close(m.tried) })
 	for began := time.Now(); ctx.Err() == nil; {
-		err := m.move(ctx, keepsDebts)
+		isClear, err := m.move(ctx, keepsDebts)
 		// A silent member has usually crashed, and gossip soon says so.
 		if !errors.Is(err, errSilent) || time.Since(began) > base.FailingTime {
 			markTried()
 		}
-		pause := syncx.Never
-		if err != nil {
-			w.rt.Log.Debug("a loop cannot take over the debts of other pools yet", "name", w.Name, "err", err)
-			pause = movePause
+		if isClear && keepsDebts && !m.isClear.Load() {
+			m.awaitPosted(ctx)
+			m.isClear.Store(true)
+			syncx.Wake(w.inbox.changed)
 		}
-		syncx.SleepOrWake(ctx, m.wake, pause)
+		if err == nil {
+			syncx.SleepOrWake(ctx, m.wake, syncx.Never)
+		} else {
+			w.rt.Log.Debug("a loop cannot take over the debts of other pools yet", "name", w.Name, "err", err)
+			syncx.Sleep(ctx, movePause)
+		}
 	}
 }
 
-// moveIfNeeded comes before each round of a schedule, because an import may have brought entries.
-func (m *mover) moveIfNeeded(ctx context.Context) {
+// beforeRound lets the parts take the debts of another pool or an import, so that each key gets its rounds in order.
+func (m *mover) beforeRound(ctx context.Context) {
 	hasStrays, err := m.hasStrays(ctx)
 	if hasStrays {
-		err = m.move(ctx, true)
+		_, _ = m.move(ctx, true) // run repeats an attempt that has failed.
 	}
-	if err != nil {
+	if hasStrays || err != nil {
 		syncx.Wake(m.wake)
 	}
+	m.awaitPosted(ctx)
 }
 
-// move returns nil if no entry is left behind, and no other pool can add any.
-func (m *mover) move(ctx context.Context, keepsDebts bool) error {
+// move reports whether no entry is left behind. It fails unless that is so, and no other pool can add any.
+func (m *mover) move(ctx context.Context, keepsDebts bool) (isClear bool, _ error) {
 	w := m.worker
 	d := w.division()
 	other, hasOther, silence := loops.OtherPool(ctx, w.node, d)
 	hasStrays, err := m.hasStrays(ctx)
 	w.warnings.setIf(hasOther && hasStrays, "pools", poolsWarning, w.Name, describePool(d.Pool), describePool(other))
+	if hasStrays {
+		m.isClear.Store(false)
+	}
 	switch {
 	case hasOther:
-		return errOtherPool
+		return !hasStrays && err == nil, errOtherPool
 	case !hasStrays:
-		return errors.Join(silence, err)
+		return err == nil, errors.Join(silence, err)
 	case silence != nil:
-		return errSilent
+		return false, errSilent
 	}
-	return loops.MoveStrays(ctx, w.node, d, keepsDebts)
+	err = loops.MoveStrays(ctx, w.node, d, keepsDebts)
+	return err == nil, err
+}
+
+// awaitPosted waits until the parts have taken the debts in the inbox. A part without a worker delays it only briefly.
+func (m *mover) awaitPosted(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, m.worker.rt.Allow(scanTimeout))
+	defer cancel()
+	for {
+		isPosted, _ := loops.HasPostedDebt(ctx, m.worker.node, m.worker.Name) // After an error, no part can take any.
+		if !isPosted || !syncx.Sleep(ctx, firstPoll) {
+			return
+		}
+	}
 }
 
 func (m *mover) hasStrays(ctx context.Context) (bool, error) {

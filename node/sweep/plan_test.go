@@ -27,8 +27,11 @@ func TestSituation_Plan(t *testing.T) {
 	}
 }
 
-// During a streak, each call needs the node's permission, and new keys go first.
+// During a streak, each call needs the node's permission, and new keys go first. Keys that are put off do not starve
+// the other retries.
 func TestSituation_Obey(t *testing.T) {
+	d := newDesk(true)
+	d.play("round 1, list old, fail old, wait 30, list new, later new 1, wait 1, later new 1, wait 1")
 	all := offers{first: true, quick: true, risky: true}
 	for title, test := range map[string]struct {
 		pace   pace
@@ -39,11 +42,11 @@ func TestSituation_Obey(t *testing.T) {
 		"MustAsk":     {pace{streak: loops.Tolerance, askAt: at(1)}, all, situation{due: [dispatch]time.Time{askPace: at(1)}}},
 		"NoCall":      {pace{streak: loops.Tolerance}, offers{}, situation{}},
 		"NewKeyFirst": {pace{streak: loops.Tolerance, isAdmitted: true}, all, situation{offers: offers{first: true}}},
-		"OneRetry":    {pace{streak: loops.Tolerance, isAdmitted: true}, offers{quick: true, risky: true}, situation{offers: offers{quick: true}}},
+		"OneRetry":    {pace{streak: loops.Tolerance, isAdmitted: true}, offers{quick: true, risky: true}, situation{offers: offers{risky: true}}},
 	} {
 		test.pace.node = &nodePace{}
 		got := situation{offers: test.offers}
-		got.obey(&test.pace, epoch)
+		got.obey(&test.pace, &d.queue, epoch)
 		if got != test.want {
 			t.Errorf("%s: got %+v, want %+v", title, got, test.want)
 		}

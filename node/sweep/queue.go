@@ -122,10 +122,10 @@ func (q *queue) advanceAt() time.Time {
 
 func (q *queue) has(l lane) bool { return q.due[l].Len() > 0 }
 
-// riskyLane returns whose turn it is among the lanes of keys that may hang. A lane keeps its turn until one of its
+// nextLane returns whose turn it is among a lane of retries and the later lanes. A lane keeps its turn until one of its
 // retries fails, because keys often recover together.
-func (q *queue) riskyLane() (next lane, ok bool) {
-	for l := slow; l < lanes; l++ {
+func (q *queue) nextLane(from lane) (next lane, ok bool) {
+	for l := from; l < lanes; l++ {
 		if q.has(l) && (!ok || q.failedAt[l].Before(q.failedAt[next])) {
 			next = l
 			ok = true
@@ -149,10 +149,8 @@ func (q *queue) first(l lane, limit int) (keys []string, round int64) {
 
 // soonest returns the key whose retry is next, however long its backoff is, or nil.
 func (q *queue) soonest() *debtor {
-	for l := quick; l < lanes; l++ {
-		if q.has(l) {
-			return q.due[l].Front().Value.(*debtor)
-		}
+	if l, ok := q.nextLane(quick); ok {
+		return q.due[l].Front().Value.(*debtor)
 	}
 	if len(q.backoffs) > 0 {
 		return q.backoffs[0].debtor

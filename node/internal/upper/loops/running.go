@@ -31,7 +31,7 @@ func IsRunning(ctx context.Context, n *node.Node, name string) bool {
 	if runsHere(n, name) {
 		return true
 	}
-	for range askAll(ctx, n, ControlKey(name)) {
+	for range askAll(ctx, n, ControlKey(name), nil) {
 		return true
 	}
 	return false
@@ -43,14 +43,14 @@ func runsHere(n *node.Node, name string) bool {
 }
 
 // askAll yields the answer or the error of each live member, unless the member does not know the topic.
-func askAll(ctx context.Context, n *node.Node, topic string) func(yield func([]byte, error) bool) {
+func askAll(ctx context.Context, n *node.Node, topic string, question []byte) func(yield func([]byte, error) bool) {
 	return func(yield func([]byte, error) bool) {
 		members := slices.DeleteFunc(slices.Collect(n.Members()), func(m node.Member) bool { return m.State != node.MemberAlive })
 		for batch := range slices.Chunk(members, askedAtOnce) {
 			answers, errs := syncx.TryMap(batch, func(m node.Member) ([]byte, error) {
 				ctx, cancel := context.WithTimeout(ctx, bridge.Allow(n, askPatience))
 				defer cancel()
-				return n.Ask(ctx, m.ID, topic, nil)
+				return n.Ask(ctx, m.ID, topic, question)
 			})
 			for i, err := range errs {
 				if !errors.Is(err, node.ErrNotFound) && !yield(answers[i], err) {

@@ -16,13 +16,13 @@ import (
 // strayBatch leaves room in a transaction for a condition on each entry.
 const strayBatch = fsm.MaxTxnOps / 2
 
-// DivisionTopic is the topic of node.Node.Ask that each process of a loop answers with its Division.Name.
+// DivisionTopic is the topic of node.Node.Ask under which the processes of a loop exchange their Division.Name.
 func DivisionTopic(loop string) string { return debtsPrefix(loop) }
 
 // OtherPool returns the pool of another division that a live process declares, if there is one. It fails if a member is
 // silent. The pool of the shards is "".
 func OtherPool(ctx context.Context, n *node.Node, d Division) (pool string, found bool, _ error) {
-	for name, err := range askAll(ctx, n, DivisionTopic(d.Loop)) {
+	for name, err := range askAll(ctx, n, DivisionTopic(d.Loop), []byte(d.Name())) {
 		if err != nil {
 			return "", false, err
 		}
