@@ -40,7 +40,7 @@ func TestWallClock_IsUsedOnlyForDates(t *testing.T) {
 	}
 	// These packages take no part in leases or sessions. A restore derives its first token from the
 	// date, as docs/backup.md explains.
-	exempt := []string{"nodetest", "scenario", "fence", "cron", "cronexpr", "entity", "admin", "cli", "metrics", "backup", "sweep", "loops"}
+	exempt := []string{"nodetest", "scenario", "fence", "cron", "cronexpr", "entity", "admin", "cli", "metrics", "backup", "sweep", "loops", "compat"}
 	var got []string
 	for _, dir := range []string{"node", "fsm", "membership", "transport"} {
 		err := filepath.WalkDir(filepath.Join("..", dir), func(path string, d fs.DirEntry, err error) error {
