@@ -95,6 +95,37 @@
 // quorum, so a service can open them before the node is ready. A Watch needs [WatchOptions.Initial] or
 // [WatchOptions.From] for that.
 //
+// # Your functions
+//
+// The library logs the errors of the functions that you give it, and retries most of them.
+// docs/deploying.md has a table. These are the rarer rules:
+//
+//   - A panic is an error, and is logged with its stack at level Error. After a panic in Own, a pool or
+//     Lead, [Node.Health] warns until the process restarts, because a mutex may still be locked. To end
+//     the process, call os.Exit.
+//   - A panic in RunOnce reaches its caller. A panic in [Config.Discover] or in the Check of package
+//     discovery ends the process, which halts a broken rollout.
+//   - A nil pointer in an error variable is an ordinary error.
+//   - A function that returns nil after its context has ended may have skipped work. That result is
+//     therefore an error for a loop, a schedule, Set.Sync, RunOnce and Discover. Outside a loop, a
+//     function that has never used its context still succeeds.
+//   - A function hangs if it does not return after its context has ended. Most hangs are reported 2 s
+//     after a deadline, or [Config.DrainTimeout] after a cancellation.
+//   - Failing work moves only to a node with room, and a shard only to a node with its replica. If your
+//     processes have a limit, such as their connections, leave room for your largest partitions.
+//
+// Health also warns of work that does not run:
+//
+//   - Shards have had no callback for a minute. See OarlockShardsUnattended in docs/runbooks.md.
+//   - Workers outnumber the shards by two or more. Run fewer workers, or use a pool. If a rollout's
+//     surge is the cause, set [Config.Release].
+//   - A callback has waited five minutes for one holder of a lock, with a context that derives from its
+//     own. Free the lock, and set [LockOptions.Wait].
+//   - Work has ended at its context's deadline in the last five minutes.
+//   - A schedule falls behind. Set its MaxCatchUp.
+//   - For five minutes, processes have used one name with different schedules, or a scheduled loop with
+//     different pools.
+//
 // # What to do after an error
 //
 // An error from a write means that the write was not done, unless the error matches [ErrUnknown].

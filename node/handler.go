@@ -19,7 +19,7 @@ import (
 //	/livez     200, or 503 if the node has failed or was removed
 //	/readyz    200 if the node belongs to a cluster and its replicas have caught up
 //	/startupz  200 if the next node of a rollout may be restarted
-//	/status    Status as JSON, with Stats under "stats"
+//	/status    Status as JSON, with Stats under "stats" and durations in nanoseconds
 //
 // A probe that fails responds with 503 and the reason. The handler has no access control, so it
 // hides keys and the errors of your functions. It names nodes and their addresses, so serve it only
@@ -29,7 +29,8 @@ import (
 //
 // /readyz fails from the start of [Node.HandOver] or [Node.Shutdown]. A node with [Config.Ephemeral]
 // that joins a cluster is first ready when an old node may stop: after 35 s, and once all replicas are
-// in place. If another new node has just failed, that takes about two minutes.
+// in place. If another new node has just failed, that takes about two minutes. While a shard is stopped,
+// new nodes with empty directories wait until its last copy is on two nodes.
 //
 // A lost quorum never fails /livez, and /readyz does not check whether shards have owners. A node
 // whose binary is too old for the cluster's format gets no replicas and is not ready. A drained
@@ -54,6 +55,19 @@ import (
 // process has had no such work and is due none, if no peer has working runs, or if all ready peers have
 // its [Config.Release]. The wait ends after 30 s with a quorum but no ready peer. Once a probe has
 // passed, failing work never fails it again. See [Config.IgnoreFailingWork].
+//
+// In these cases a broken release passes the probes, although its failing work later moves to its peers:
+//
+//   - The runs fail after more than 10 s, but within a minute.
+//   - Some of the new process's keys work, or the process has no keys yet.
+//   - A loop's Do is broken, its rounds are over an hour apart, and the process gets only shards whose
+//     round has finished.
+//   - A setting has changed, but Config.Release has not.
+//   - No other process has been ready for 30 s.
+//   - The program calls Run or Own more than 2 s after its set-up.
+//
+// If no other process has working runs, as when a task set is new or has one key, the release passes the
+// probes and also keeps its work.
 //
 // A request to /startupz blocks for up to 10 s. It waits until every shard has an owner that all
 // running voters follow or, after the node has run for 5 min, until any shard has an owner.

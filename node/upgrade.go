@@ -13,6 +13,11 @@ import (
 
 // UpgradeStatus describes an upgrade that can still be rolled back. Each cluster format after 6 waits
 // until all nodes with replicas have supported it for 72 hours, or for [Node.FinishUpgrade].
+//
+// The wait begins again after a rollback, a restore or a recovery of the system shard. The format does not
+// rise while a node with replicas is down. A new cluster starts at the newest format. A new node whose binary
+// or [Config.MaxFormat] is too old for the cluster gets no replicas, and fails /readyz. To test an upgrade,
+// use Cluster.Binary and Options.UpgradeWait of package nodetest.
 type UpgradeStatus struct {
 	// Format is the next format that waits. It is zero if no format waits.
 	Format uint32

@@ -52,7 +52,7 @@ func main() {
 const (
 	samplesHeader = `package main
 import ("context"; "errors"; "log/slog"; "net/http"; "os"; "strconv"; "sync/atomic"; "time"; "github.com/jackc/pgx/v5"; "github.com/jackc/pgx/v5/pgxpool")
-import ("github.com/oarlock/oarlock/node"; "github.com/oarlock/oarlock/node/call"; "github.com/oarlock/oarlock/node/cron")
+import ("github.com/oarlock/oarlock/node"; "github.com/oarlock/oarlock/node/cron")
 import ("github.com/oarlock/oarlock/node/limit"; "github.com/oarlock/oarlock/node/sweep")
 `
 	sampleTestHeader = `package main

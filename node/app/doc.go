@@ -35,4 +35,18 @@
 //  3. WebSockets and the event streams of GET requests end, and other requests finish.
 //  4. The context of the [SetupFunc] and of [App.Go] ends, and the functions of Go return.
 //  5. The node shuts down.
+//
+// # Crashes
+//
+// A node names the key whose function has crashed the process, and pauses that key after its second crash
+// within a day. docs/deploying.md has the steps. Each node counts its own crashes, and a pause begins when
+// the node gets the key. For Own and pools, the key is the shard or partition.
+//
+// The keys of a batch that has crashed run one by one, and the batch's crash counts for the key that then
+// crashes alone. An entity's alarm, messages and calls are paused separately, and a paused call fails with
+// node.ErrOverloaded.
+//
+// The node finds the key in Go's crash report. Loops, tasks, Sync, entities, schedules, pools, Own and Lead
+// run under the pprof labels oarlock.kind, oarlock.name and oarlock.key, beside the labels of your context.
+// CPU profiles have these labels too. This package adds tracebacklabels=1 to GODEBUG, so stack traces show keys.
 package app

@@ -9,5 +9,5 @@
 //
 // Calls use the cluster port, so the cluster's secret or certificates protect them. They have
 // connections of their own, and never queue before Raft messages or renewals. A call on the owner
-// uses no network. docs/sharding.md is the guide, and docs/limits.md lists the limits.
+// uses no network. docs/calls.md is the guide, and docs/limits.md lists the limits.
 package call
