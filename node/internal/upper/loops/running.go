@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// askAll asks askedAtOnce members at a time, and gives each askPatience.
+	// findAnswer asks askedAtOnce members at a time, and gives each askPatience.
 	askedAtOnce = 32
 	askPatience = time.Second
 )
@@ -31,10 +31,8 @@ func IsRunning(ctx context.Context, n *node.Node, name string) bool {
 	if runsHere(n, name) {
 		return true
 	}
-	for range askAll(ctx, n, ControlKey(name), nil) {
-		return true
-	}
-	return false
+	_, isAnswered, silence := findAnswer(ctx, n, ControlKey(name), nil, func([]byte) bool { return true })
+	return isAnswered || silence != nil
 }
 
 func runsHere(n *node.Node, name string) bool {
@@ -42,23 +40,23 @@ func runsHere(n *node.Node, name string) bool {
 	return l != nil && l.Running.Load()
 }
 
-// askAll yields the answer or the error of each live member, unless the member does not know the topic.
-func askAll(ctx context.Context, n *node.Node, topic string, question []byte) func(yield func([]byte, error) bool) {
-	return func(yield func([]byte, error) bool) {
-		members := slices.DeleteFunc(slices.Collect(n.Members()), func(m node.Member) bool { return m.State != node.MemberAlive })
-		for batch := range slices.Chunk(members, askedAtOnce) {
-			answers, errs := syncx.TryMap(batch, func(m node.Member) ([]byte, error) {
-				ctx, cancel := context.WithTimeout(ctx, bridge.Allow(n, askPatience))
-				defer cancel()
-				return n.Ask(ctx, m.ID, topic, question)
-			})
-			for i, err := range errs {
-				if !errors.Is(err, node.ErrNotFound) && !yield(answers[i], err) {
-					return
-				}
+// findAnswer asks the live members until one of them gives a matching answer. It fails if one of them is silent.
+func findAnswer(ctx context.Context, n *node.Node, topic string, question []byte, matches func([]byte) bool) (_ []byte, found bool, _ error) {
+	members := slices.DeleteFunc(slices.Collect(n.Members()), func(m node.Member) bool { return m.State != node.MemberAlive })
+	for batch := range slices.Chunk(members, askedAtOnce) {
+		answers, errs := syncx.TryMap(batch, func(m node.Member) ([]byte, error) {
+			ctx, cancel := context.WithTimeout(ctx, bridge.Allow(n, askPatience))
+			defer cancel()
+			return n.Ask(ctx, m.ID, topic, question)
+		})
+		for i, err := range errs {
+			isUnknownTopic := errors.Is(err, node.ErrNotFound)
+			if !isUnknownTopic && (err != nil || matches(answers[i])) {
+				return answers[i], err == nil, err
 			}
 		}
 	}
+	return nil, false, nil
 }
 
 // unattended implements bridge.UnattendedLoops. It leaves out the loops that it cannot read, because Health names

@@ -22,17 +22,13 @@ func DivisionTopic(loop string) string { return debtsPrefix(loop) }
 // OtherPool returns the pool of another division that a live process declares, if there is one. It fails if a member is
 // silent. The pool of the shards is "".
 func OtherPool(ctx context.Context, n *node.Node, d Division) (pool string, found bool, _ error) {
-	for name, err := range askAll(ctx, n, DivisionTopic(d.Loop), []byte(d.Name())) {
-		if err != nil {
-			return "", false, err
-		}
-		if string(name) != d.Name() {
-			escaped, _, _ := strings.Cut(string(name), "/")
-			pool, err = url.PathUnescape(escaped)
-			return pool, true, err
-		}
+	name, found, err := findAnswer(ctx, n, DivisionTopic(d.Loop), []byte(d.Name()), func(name []byte) bool { return string(name) != d.Name() })
+	if !found {
+		return "", false, err
 	}
-	return "", false, nil
+	escaped, _, _ := strings.Cut(string(name), "/")
+	pool, err = url.PathUnescape(escaped)
+	return pool, true, err
 }
 
 // firstStrays returns some of a shard's strays. Those of a key are in the order of their rounds.
