@@ -9,6 +9,9 @@ import (
 // An UnfitReason says why a node is unfit for work. It is empty for a fit node. A node is unfit if
 // it has a lasting fault that its peers do not share. Shards, partitions and scheduled runs then
 // move to fit nodes that have room. Fitness is advisory: it never ends a lease or a session.
+//
+// A slow callback on a healthy node makes no node unfit, and neither does one bad link between two healthy
+// nodes. Work that would overload any node makes one node after the other unfit.
 type UnfitReason string
 
 // The reasons. Later releases may add more.

@@ -36,6 +36,9 @@
 //  4. The context of the [SetupFunc] and of [App.Go] ends, and the functions of Go return.
 //  5. The node shuts down.
 //
+// With --dev, the node does not wait for a replacement to take its last copies. Neither does a service that
+// stops because of its own error, since its process manager acts only after the exit.
+//
 // # Crashes
 //
 // A node names the key whose function has crashed the process, and pauses that key after its second crash

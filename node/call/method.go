@@ -125,7 +125,8 @@ func (m Method[Req, Resp]) adapt(t *call.Target, fn func(context.Context, string
 //     method, it also matches [ErrNoHandler].
 //
 // A handler may make calls with its context. Such a call does not wait for a handover, and fails
-// with [ErrDraining] instead.
+// with [ErrDraining] instead. Return that error and list it in Method.Errors, so that the first caller
+// can try again. Give such calls a deadline below Config.DrainTimeout.
 //
 // On the owner, the handler runs in the caller's goroutine. Call then returns only when the handler
 // does, even after ctx has ended.
