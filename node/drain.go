@@ -29,9 +29,12 @@ type Move struct {
 // empty plan means that every replica is where it should be, except for those on nodes that have
 // been absent for less than [Config.ReplaceAfter].
 //
-// After the system shard changes owner, Plan blocks for some seconds, until the new owner knows
-// which nodes are present. It can fail with [ErrNoQuorum] or [ErrClosed].
-func (n *Node) Plan(ctx context.Context) ([]Move, error) {
+// After the system shard changes owner, Plan blocks for some seconds, unless the new owner sees all
+// nodes with replicas running. It can fail with [ErrNoQuorum] or [ErrClosed]. A rollout that discards
+// disks must wait for [Node.CheckStartup], and not only for an empty plan.
+func (n *Node) Plan(ctx context.Context) ([]Move, error) { return n.plan(ctx, planner.Early) }
+
+func (n *Node) plan(ctx context.Context, patience planner.Patience) ([]Move, error) {
 	ctx, end, err := callctx.Begin(ctx, n.rt, true)
 	if err != nil {
 		return nil, fmt.Errorf("plan: %w", err)
@@ -41,7 +44,7 @@ func (n *Node) Plan(ctx context.Context) ([]Move, error) {
 	if err != nil {
 		return nil, err
 	}
-	planned, err := planner.Fetch(ctx, cl.routers)
+	planned, err := planner.Fetch(ctx, cl.routers, patience)
 	if err != nil {
 		return nil, err
 	}

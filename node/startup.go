@@ -10,6 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
+	"github.com/oarlock/oarlock/node/internal/cluster/planner"
 )
 
 // Time limits of the /startupz probe.
@@ -122,7 +123,7 @@ func (n *Node) checkReplicated(ctx context.Context, preserved []int) error {
 			}
 		}
 	}
-	moves, err := n.Plan(ctx)
+	moves, err := n.plan(ctx, planner.Informed)
 	if err != nil {
 		return err
 	}

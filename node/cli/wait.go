@@ -15,7 +15,9 @@ import (
 )
 
 const (
-	waitPoll = 500 * time.Millisecond
+	// The pause between two checks doubles from firstWaitPoll to waitPoll, because most restarts are brief.
+	firstWaitPoll = 50 * time.Millisecond
+	waitPoll      = 500 * time.Millisecond
 	// silence is how long one of several nodes may take to answer before it counts as down.
 	silence = 10 * time.Second
 )
@@ -43,7 +45,7 @@ If --url has several nodes, each of them that answers must have caught up.`,
 		defer p.clear()
 		var reason error
 		reminded := false
-		for {
+		for pause := firstWaitPoll; ; pause = min(2*pause, waitPoll) {
 			s, silent, err := r.settled(available)
 			if s.JobsHeld && !reminded {
 				p.clear()
@@ -64,7 +66,7 @@ If --url has several nodes, each of them that answers must have caught up.`,
 			}
 			p.update(0, 0, reason)
 			select {
-			case <-time.After(waitPoll):
+			case <-time.After(pause):
 			case <-r.ctx.Done():
 				return fmt.Errorf("gave up waiting: %w", reason)
 			}

@@ -9,6 +9,11 @@ func moveMutants() []mutant {
 		from: "s.snapshot.Load() < next",
 		to:   "true",
 	}, {
+		name: "empty-node-trusts-a-new-planner", pkg: "node/internal/cluster/planner",
+		testPkg: placement, run: "TestNewPlanner_DoesNotStartAnEmptyNode", check: "after a change of the planner",
+		from: "patience == Informed ||",
+		to:   "",
+	}, {
 		name: "heartbeats-pace-the-log", pkg: host + "/raftnet", testPkg: placement, run: "TestCatchUp_SendsWhatIsSmaller", check: "want at most",
 		from: "len(w.flights) < before && !m.Reject",
 		to:   "before < 0",

@@ -1780,7 +1780,9 @@ func (x *Belonging) GetMember() bool {
 
 // Preview asks the owner of the system shard which replicas it would move next.
 type Preview struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The caller accepts the answer of a new planner that sees all replicas on running nodes.
+	Early         bool `protobuf:"varint,1,opt,name=early,proto3" json:"early,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1813,6 +1815,13 @@ func (x *Preview) ProtoReflect() protoreflect.Message {
 // Deprecated: Use Preview.ProtoReflect.Descriptor instead.
 func (*Preview) Descriptor() ([]byte, []int) {
 	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Preview) GetEarly() bool {
+	if x != nil {
+		return x.Early
+	}
+	return false
 }
 
 type Moves struct {
@@ -4364,8 +4373,9 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\aBelongs\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\x04R\areplica\"#\n" +
 	"\tBelonging\x12\x16\n" +
-	"\x06member\x18\x01 \x01(\bR\x06member\"\t\n" +
-	"\aPreview\"4\n" +
+	"\x06member\x18\x01 \x01(\bR\x06member\"\x1f\n" +
+	"\aPreview\x12\x14\n" +
+	"\x05early\x18\x01 \x01(\bR\x05early\"4\n" +
 	"\x05Moves\x12+\n" +
 	"\x05moves\x18\x01 \x03(\v2\x15.oarlock.wire.v1.MoveR\x05moves\"f\n" +
 	"\x04Move\x12\x14\n" +

@@ -57,7 +57,7 @@ func (rc *Reconciler) AwaitRemoval(ctx context.Context) bool {
 func (rc *Reconciler) movesPending(ctx context.Context) (bool, error) {
 	ctx, cancel := rc.rt.WithDefaultTimeout(ctx)
 	defer cancel()
-	moves, err := planner.Fetch(ctx, rc.routers)
+	moves, err := planner.Fetch(ctx, rc.routers, planner.Informed)
 	return slices.ContainsFunc(moves, func(m *wire.Move) bool {
 		if m.GetBusy() && rc.shards.Locals[m.GetShard()].Replica() != nil {
 			return true
