@@ -14,6 +14,10 @@ func moveMutants() []mutant {
 		from: "patience == Informed ||",
 		to:   "",
 	}, {
+		name: "refused-compaction-is-not-repeated", pkg: host + "/replica", testPkg: host + "/replica", run: "TestTail_RefusedCompactions", check: "want at most 52",
+		from: "t.isCut = t.isCut || outgrown",
+		to:   "t.isCut = outgrown",
+	}, {
 		name: "heartbeats-pace-the-log", pkg: host + "/raftnet", testPkg: placement, run: "TestCatchUp_SendsWhatIsSmaller", check: "want at most",
 		from: "len(w.flights) < before && !m.Reject",
 		to:   "before < 0",

@@ -1,6 +1,12 @@
 package replica
 
-import "sync/atomic"
+import (
+	"math"
+	"sync/atomic"
+)
+
+// keepAll is a number of entries to keep with which a snapshot compacts nothing.
+const keepAll = math.MaxInt64
 
 // These constants bound a shard's Raft log in bytes. Dragonboat counts only entries, and one entry
 // can have megabytes.
@@ -16,16 +22,25 @@ const (
 	sentLasts = 8        // lasts for this multiple of that size: enough to catch up at 1/8 faster
 )
 
+// SnapshotStep returns the growth of a shard's log between two snapshots. A start reads each log from its last
+// snapshot, so the shards share one allowance. The lower limit keeps the syncs of snapshots rare beside those of writes.
+func SnapshotStep(shards int) uint64 {
+	const allowance, least, most = 32 << 20, 1 << 20, 4 << 20
+	return uint64(min(max(allowance/shards, least), most))
+}
+
 // A stretch is a part of the log.
 type stretch struct{ entries, bytes uint64 }
 
 // A tail tracks the applied entries in the Raft log. Only the apply worker uses it, except for the
 // field sent.
 type tail struct {
-	older  []stretch // the oldest first
-	newest stretch
-	sent   atomic.Bool // the state was sent to a replica since cut last asked for its size
-	owed   uint64      // bytes still to be written before the log returns to its usual size
+	older   []stretch // the oldest first
+	newest  stretch
+	sent    atomic.Bool // the state was sent to a replica since cut last asked for its size
+	owed    uint64      // bytes still to be written before the log returns to its usual size
+	isCut   bool        // the log has outgrown its size, and should have only older and newest
+	unsaved uint64      // bytes since the last snapshot, which a start would read
 }
 
 // begin counts the entries that the log has at startup. Otherwise the log of a replica that
@@ -36,19 +51,40 @@ func (t *tail) begin(entries, bytes uint64) {
 		t.older = append(t.older, stretch{entries / n, bytes / n})
 	}
 	t.newest = stretch{entries/n + entries%n, bytes/n + bytes%n}
+	t.unsaved = bytes // The last snapshot may be of any age.
 }
 
 // add notes an entry.
 func (t *tail) add(bytes int) {
 	t.newest.entries++
 	t.newest.bytes += uint64(bytes)
+	t.unsaved += uint64(bytes)
 }
 
-// cut reports whether the log should be compacted now, and how many of its last entries to keep. It
-// calls state, which returns the state's size on disk, only once per cutStep.
-func (t *tail) cut(state func() uint64) (keep uint64, due bool) {
-	if t.newest.bytes < cutStep {
+// snapshot reports whether a snapshot is due, because the log should be compacted or has grown by step, and how many
+// entries to keep. Each snapshot repeats the latest compaction, which dragonboat refuses during another snapshot.
+func (t *tail) snapshot(step uint64, state func() uint64) (keep uint64, due bool) {
+	outgrown := t.cut(state)
+	t.isCut = t.isCut || outgrown
+	if !outgrown && t.unsaved < step {
 		return 0, false
+	}
+	t.unsaved = 0
+	if !t.isCut {
+		return keepAll, true
+	}
+	keep = t.newest.entries
+	for _, s := range t.older {
+		keep += s.entries
+	}
+	return keep, true
+}
+
+// cut forgets the stretches that the log should lose, and reports whether there were any. It
+// calls state, which returns the state's size on disk, only once per cutStep.
+func (t *tail) cut(state func() uint64) bool {
+	if t.newest.bytes < cutStep {
+		return false
 	}
 	want := max(keepLeast, state())
 	t.owed -= min(t.owed, t.newest.bytes)
@@ -62,8 +98,8 @@ func (t *tail) cut(state func() uint64) (keep uint64, due bool) {
 	first := len(t.older)
 	for bytes := uint64(0); first > 0 && bytes < want; {
 		first--
-		keep, bytes = keep+t.older[first].entries, bytes+t.older[first].bytes
+		bytes += t.older[first].bytes
 	}
 	t.older = t.older[first:]
-	return keep, first > 0
+	return first > 0
 }

@@ -18,6 +18,9 @@ type modelLog struct {
 	state   uint64
 	entries []int // their sizes
 	bytes   int
+	refuses func() bool // the next snapshot; nil never does
+
+	unsaved, mostUnsaved int // bytes since the last snapshot
 }
 
 // write appends mibs MiB in entries of the given size. It returns the log's smallest size after a
@@ -27,8 +30,14 @@ func (l *modelLog) write(mibs, size int) (least, most int) {
 		l.tail.add(size)
 		l.entries, l.bytes = append(l.entries, size), l.bytes+size
 		most = max(most, l.bytes/mib)
-		keep, due := l.tail.cut(func() uint64 { return l.state })
-		if !due {
+		keep, due := l.tail.snapshot(SnapshotStep(1), func() uint64 { return l.state })
+		l.unsaved += size
+		l.mostUnsaved = max(l.mostUnsaved, l.unsaved)
+		if !due || l.refuses != nil && l.refuses() {
+			continue
+		}
+		l.unsaved = 0
+		if uint64(len(l.entries)) <= keep {
 			continue
 		}
 		for uint64(len(l.entries)) > keep {
@@ -83,6 +92,41 @@ func TestTail_Restarts(t *testing.T) {
 		l.tail.begin(uint64(len(l.entries)), uint64(l.bytes))
 		if least, most := l.write(1, 1<<10); least != 0 && least < 32 || most > 64 {
 			t.Fatalf("start %d: the log had %d to %d MiB, want 32 to 64", start, least, most)
+		}
+	}
+}
+
+// A start reads at most one step of the log, whatever the sizes of the state and the entries, and however often the
+// replica restarts. A log that is within its size loses no entry.
+func TestTail_Snapshots(t *testing.T) {
+	for name, mibsPerStart := range map[string]int{"one start": 300, "many starts": 1} {
+		for _, size := range []int{1 << 10, mib} {
+			l := &modelLog{state: 1024 * mib}
+			for range 300 / mibsPerStart {
+				l.tail = &tail{}
+				l.tail.begin(uint64(len(l.entries)), uint64(l.bytes))
+				l.write(mibsPerStart, size)
+			}
+			if l.mostUnsaved > 4*mib || l.bytes != 300*mib {
+				t.Errorf("%s, entries of %d bytes: got up to %d bytes after a snapshot and a log of %d, want 4 MiB and 300 MiB", name, size, l.mostUnsaved, l.bytes)
+			}
+		}
+	}
+}
+
+// The log stays bounded if the snapshot at each compaction is refused, because the previous snapshot still runs.
+func TestTail_RefusedCompactions(t *testing.T) {
+	l := &modelLog{tail: &tail{}}
+	l.refuses = func() bool { return l.tail.newest.bytes == 0 }
+	if _, most := l.write(400, mib); most > 52 {
+		t.Errorf("the log had up to %d MiB, want at most 52", most)
+	}
+}
+
+func TestSnapshotStep(t *testing.T) {
+	for shards, want := range map[int]uint64{1: 4 * mib, 16: 2 * mib, 513: mib} {
+		if got := SnapshotStep(shards); got != want {
+			t.Errorf("%d shards: got %d, want %d", shards, got, want)
 		}
 	}
 }
