@@ -29,9 +29,9 @@ type Move struct {
 // empty plan means that every replica is where it should be, except for those on nodes that have
 // been absent for less than [Config.ReplaceAfter].
 //
-// After the system shard changes owner, Plan blocks for some seconds, unless the new owner sees all
-// nodes with replicas running. It can fail with [ErrNoQuorum] or [ErrClosed]. A rollout that discards
-// disks must wait for [Node.CheckStartup], and not only for an empty plan.
+// After the system shard changes owner, Plan blocks for some seconds, unless the new owner reaches all
+// nodes that have or may get replicas. It can fail with [ErrNoQuorum] or [ErrClosed].
+// A rollout that discards disks must wait for [Node.CheckStartup], and not only for an empty plan.
 func (n *Node) Plan(ctx context.Context) ([]Move, error) { return n.plan(ctx, planner.Early) }
 
 func (n *Node) plan(ctx context.Context, patience planner.Patience) ([]Move, error) {

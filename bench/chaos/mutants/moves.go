@@ -11,8 +11,8 @@ func moveMutants() []mutant {
 	}, {
 		name: "empty-node-trusts-a-new-planner", pkg: "node/internal/cluster/planner",
 		testPkg: placement, run: "TestNewPlanner_DoesNotStartAnEmptyNode", check: "after a change of the planner",
-		from: "patience == Informed ||",
-		to:   "",
+		from: "isNew && patience == Informed",
+		to:   "false",
 	}, {
 		name: "refused-compaction-is-not-repeated", pkg: host + "/replica", testPkg: host + "/replica", run: "TestTail_RefusedCompactions", check: "want at most 52",
 		from: "t.isCut = t.isCut || outgrown",

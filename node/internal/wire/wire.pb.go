@@ -1781,7 +1781,7 @@ func (x *Belonging) GetMember() bool {
 // Preview asks the owner of the system shard which replicas it would move next.
 type Preview struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The caller accepts the answer of a new planner that sees all replicas on running nodes.
+	// The caller accepts the answer of a new planner that reaches all nodes.
 	Early         bool `protobuf:"varint,1,opt,name=early,proto3" json:"early,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -3,6 +3,7 @@
 package placement_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -59,17 +60,51 @@ func TestNewPlanner_KnowsOfANewNode(t *testing.T) {
 	})
 }
 
-// A new planner gives no early answer while a node with replicas is missing.
-func TestNewPlanner_WaitsForAMissingNode(t *testing.T) {
-	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+// Gossip suspects a node after any delay. A new node is still due to get replicas then.
+func TestNewPlanner_KnowsOfASuspectedNode(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
 		c.AwaitSettled()
-		former, began := mapOwner(c), time.Now()
-		c.Shutdown(former)
-		moves, err := c.Node((former + 1) % 3).Plan(t.Context())
-		if took := time.Since(began); err == nil && took < plannersSilence {
-			t.Errorf("got the plan %v after %v, want none for %v", moves, took, plannersSilence)
+		added := c.Add(nil)
+		id := c.Node(added).ID()
+		time.Sleep(2 * time.Second)
+		isSuspected := func() bool {
+			members := slices.Collect(c.Node(mapOwner(c)).Members())
+			return slices.ContainsFunc(members, func(m node.Member) bool { return m.ID == id && m.State == node.MemberSuspect })
+		}
+		restartPlanner(c)
+		c.AwaitReady()
+		c.Isolate(added)
+		c.Await("a suspicion", isSuspected)
+		if moves, err := c.Node(0).Plan(t.Context()); err == nil && len(moves) == 0 && isSuspected() {
+			t.Error("the plan is empty, although the suspected node has no replica")
 		}
 	})
+}
+
+// A new planner gives no early answer while a node with replicas is missing, even before gossip suspects that node.
+func TestNewPlanner_WaitsForAMissingNode(t *testing.T) {
+	for name, stop := range map[string]func(c *nodetest.Cluster, i int){
+		"Shutdown": func(c *nodetest.Cluster, i int) { c.Shutdown(i) },
+		"Crash":    (*nodetest.Cluster).Kill,
+		"NewDisk": func(c *nodetest.Cluster, i int) {
+			c.Kill(i)
+			c.Wipe(i)
+			c.Restart(i)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fasterThanGossip := func(_ int, c *node.Config) { c.ElectionTimeout = 300 * time.Millisecond }
+			harness.Run(t, 3, &nodetest.Options{Shards: 1, Config: fasterThanGossip}, func(t *testing.T, c *nodetest.Cluster) {
+				c.AwaitSettled()
+				former, began := mapOwner(c), time.Now()
+				stop(c, former)
+				moves, err := c.Node((former + 1) % 3).Plan(t.Context())
+				if took := time.Since(began); err == nil && took < plannersSilence {
+					t.Errorf("got the plan %v after %v, want none for %v", moves, took, plannersSilence)
+				}
+			})
+		})
+	}
 }
 
 // A node with an empty disk passes its startup probe only on the word of an informed planner, because the
