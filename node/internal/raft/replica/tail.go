@@ -70,7 +70,9 @@ func (t *tail) snapshot(step uint64, state func() uint64) (keep uint64, due bool
 		return 0, false
 	}
 	t.unsaved = 0
-	if !t.isCut {
+	// Dragonboat delays a snapshot until the state is sent, and counts the entries to keep from then. The
+	// former number would therefore remove entries that the receiver needs.
+	if !t.isCut || t.sent.Load() {
 		return keepAll, true
 	}
 	keep = t.newest.entries
@@ -90,6 +92,7 @@ func (t *tail) cut(state func() uint64) bool {
 	t.owed -= min(t.owed, t.newest.bytes)
 	if t.sent.Swap(false) {
 		t.owed = sentLasts * sentKeeps * want
+		t.isCut = false
 	}
 	if t.owed > 0 {
 		want *= sentKeeps

@@ -123,6 +123,21 @@ func TestTail_RefusedCompactions(t *testing.T) {
 	}
 }
 
+// A snapshot that is requested while the state is sent happens only after the transfer. It must leave the entries
+// that were written meanwhile, up to the larger size of the log.
+func TestTail_SnapshotDuringTransfer(t *testing.T) {
+	l := &modelLog{tail: &tail{}}
+	l.write(160, mib)
+	l.tail.sent.Store(true)
+	for written := range sentKeeps * keepLeast / mib {
+		l.tail.add(mib)
+		keep, due := l.tail.snapshot(SnapshotStep(1), func() uint64 { return 0 })
+		if due && keep < sentKeeps*keepLeast/mib {
+			t.Fatalf("%d MiB after the transfer began: a snapshot keeps %d MiB, want at least 128", written+1, keep)
+		}
+	}
+}
+
 func TestSnapshotStep(t *testing.T) {
 	for shards, want := range map[int]uint64{1: 4 * mib, 16: 2 * mib, 513: mib} {
 		if got := SnapshotStep(shards); got != want {
