@@ -12,7 +12,7 @@ import (
 
 const (
 	misplacedWarning = "loop %q: Page lists keys of other shards or partitions: " +
-		"fill the shard column with node.ShardOf, or filter the keys with Part.Contains"
+		"fill the shard column with n.Shard(key).ID(), or filter the keys with Part.Contains"
 	durationWarning = "the rounds of loop %q last longer than %v%s"
 )
 

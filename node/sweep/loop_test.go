@@ -178,7 +178,7 @@ func TestLoop_WrongPage(t *testing.T) {
 			page: func(p sweep.Part, after string) []string {
 				return matching(func(key string) bool { return key > after && int(key[0])%2+1 == p.Index() })
 			},
-			want: "fill the shard column with node.ShardOf", wantFinished: true,
+			want: "fill the shard column with n.Shard(key).ID()", wantFinished: true,
 		},
 		"IncludesAfter": {
 			page: func(p sweep.Part, after string) []string {
