@@ -19,8 +19,8 @@ func TestFlags_ControlCharacters(t *testing.T) {
 	_, _, loadErr := added.Load()
 	mainErr := newFlags().parse(args, flag.NewFlagSet("", flag.ContinueOnError), io.Discard)
 	for _, got := range []string{fmt.Sprint(&out, parseErr, loadErr), fmt.Sprint(mainErr)} {
-		if strings.Contains(got, "hush") || !strings.Contains(got, `"4\r"...`) {
-			t.Errorf("got %s, want the value up to its control character", got)
+		if strings.Contains(got, "hush") || !strings.Contains(got, "--shards has a control character") {
+			t.Errorf("got %s, want an error that names the flag and the control character", got)
 		}
 	}
 }

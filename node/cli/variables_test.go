@@ -76,8 +76,8 @@ func TestVariables_ControlCharacters(t *testing.T) {
 					cmd.SetErr(&out)
 					cmd.SetArgs(args)
 					err := cmd.ExecuteContext(t.Context())
-					if got := fmt.Sprint(&out, err); strings.Contains(got, "hush") || !strings.Contains(got, `"...`) {
-						t.Errorf("%s with %s = %q: got %s, want the value up to its control character", command, name, value, got)
+					if got := fmt.Sprint(&out, err); strings.Contains(got, "hush") || !strings.Contains(got, "has a control character") {
+						t.Errorf("%s with %s = %q: got %s, want an error about the control character", command, name, value, got)
 					}
 				}
 				t.Run("Variable", func(t *testing.T) {

@@ -27,7 +27,7 @@ func Check(f *pflag.Flag, value string) error {
 		joined = regexp.MustCompile(`,([ \t]|\r?\n)+`).ReplaceAllString(joined, ",")
 	}
 	if base.HasControl(joined) {
-		return fmt.Errorf("%s has a control character in %s: check the line ends of the file that sets it", source, base.QuoteSetting(value))
+		return controlError(source)
 	}
 	return nil
 }
@@ -35,7 +35,12 @@ func Check(f *pflag.Flag, value string) error {
 // CheckParseError replaces an error of pflag that would print what follows a control character.
 func CheckParseError(err error) error {
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok && base.HasControl(invalid.GetValue()) {
-		return fmt.Errorf("invalid argument %s for --%s", base.QuoteSetting(invalid.GetValue()), invalid.GetFlag().Name)
+		return controlError("--" + invalid.GetFlag().Name)
 	}
 	return err
+}
+
+// controlError has no part of the value, because a URL may contain a password.
+func controlError(source string) error {
+	return fmt.Errorf("%s has a control character: check the line ends of the file that sets it", source)
 }

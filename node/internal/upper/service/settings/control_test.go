@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/spf13/pflag"
@@ -29,5 +30,13 @@ func TestCheck(t *testing.T) {
 		if err := Check(c.flag, c.value); (err != nil) != c.refused {
 			t.Errorf("%s = %q: got %v, want a refusal: %t", c.flag.Name, c.value, err, c.refused)
 		}
+	}
+}
+
+// The error does not print the password of a URL that precedes the control character.
+func TestCheck_Password(t *testing.T) {
+	err := Check(&pflag.Flag{Name: "url"}, "https://admin:hush@a\rB=2")
+	if err == nil || strings.Contains(err.Error(), "hush") {
+		t.Errorf("got %v, want a refusal without the password", err)
 	}
 }
