@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
@@ -90,7 +91,7 @@ func (h *hookSet) run(ctx context.Context, fns ...func(context.Context) error) e
 		return nil
 	}
 	defer close(done)
-	errs := syncx.Map(fns, func(fn func(context.Context) error) error { return fn(ctx) })
+	errs := syncx.Map(fns, func(fn func(context.Context) error) error { return base.UsableError(fn(ctx)) })
 	return errors.Join(errs...)
 }
 

@@ -52,7 +52,7 @@ func TestRun_CountsCrashes(t *testing.T) {
 	const once = `the task of set "tenants" for key "acme" has crashed the process`
 	const twice = once + " 2 times, so this node pauses that work for 5m0s"
 	earlier, _ := json.Marshal(crash.History{Executable: "old", Records: []crash.Record{
-		{Label: crash.NewLabel("task", "tenants", "acme"), Executable: "old", Count: 3, Last: time.Now()},
+		{Label: crash.NewLabel("task", "tenants", "acme"), Count: 3, Last: time.Now()},
 	}})
 	dir := t.TempDir()
 	for _, step := range []struct {

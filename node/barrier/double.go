@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 const maxParties = 1000
@@ -78,7 +79,7 @@ func (p *party) run(ctx context.Context, fn func(context.Context, int) error) er
 	var err error
 	select {
 	case rank := <-p.started:
-		err = fn(ctx, rank)
+		err = base.UsableError(fn(ctx, rank))
 	case <-decided:
 		return verdict
 	}

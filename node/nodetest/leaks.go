@@ -88,6 +88,7 @@ func goroutine() string {
 func bubbleOf(head string) string {
 	_, bubble, _ := strings.Cut(head, "synctest bubble ")
 	bubble, _, _ = strings.Cut(bubble, "]")
+	bubble, _, _ = strings.Cut(bubble, " ") // Go 1.26 puts the goroutine's labels inside the brackets.
 	return bubble
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"runtime/pprof"
 	"time"
 
 	"github.com/oarlock/oarlock/transport"
@@ -101,6 +102,7 @@ func (c *Client) pruneFailedLocked(now time.Time) {
 
 // runDial dials and records the outcome.
 func (c *Client) runDial(d *dial, addr string) {
+	pprof.SetGoroutineLabels(c.ctx) // The connection serves all callers, so it must not inherit the labels of the first.
 	ctx, cancel := context.WithTimeout(c.ctx, c.opts.DialTimeout+c.opts.Slack()+c.opts.DialSlack(addr))
 	defer cancel()
 	began := time.Now()

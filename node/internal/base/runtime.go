@@ -68,6 +68,7 @@ func NewRuntime(c Config, e *env.Env, log hclog.Logger, fail func(error)) *Runti
 	rt := &Runtime{Config: c, Env: e, Clock: e.Clock, Calls: syncx.NewGate(), Fail: fail}
 	rt.SetConditions(timing.Conditions{})
 	rt.Watchers.Init()
+	rt.Tasks.PinLabels()
 	rt.Ctx, rt.cancel = context.WithCancelCause(InBackground(context.Background()))
 	// The limit comes before the queue, so that repeats do not displace other lines.
 	rt.Log = rt.repeats.Logger(rt.lines.Logger(log))

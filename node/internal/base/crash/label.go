@@ -24,7 +24,7 @@ var (
 	// activeGoroutine matches the header of a goroutine that was running Go or C code. After a fault in the
 	// scheduler, a report begins with a goroutine that was waiting.
 	activeGoroutine = regexp.MustCompile(`^goroutine [^\[]*\[(running|syscall)`)
-	// labelPair matches one label in a header. Go's releases differ in whether they quote simple texts.
+	// labelPair matches one label in a header. Go 1.26 quotes every text, and Go 1.27 only where necessary.
 	labelPair = regexp.MustCompile(`("(?:[^"\\]|\\.)*"|[\w./]+): ("(?:[^"\\]|\\.)*"|[^,}]*)`)
 )
 

@@ -8,7 +8,12 @@ type Tasks struct {
 	mu     sync.Mutex // guards closed, so that no goroutine starts after it is set
 	closed bool
 	wg     sync.WaitGroup
+	labels *Labels // see PinLabels
 }
+
+// PinLabels gives all goroutines the caller's pprof labels. A goroutine that serves all keys would otherwise
+// inherit the label of the key whose call has started it, and its crash would blame that key. It must precede Go.
+func (t *Tasks) PinLabels() { t.labels = new(GoroutineLabels()) }
 
 // Go runs f in a tracked goroutine. It returns false, without running f, if the node is closing.
 func (t *Tasks) Go(f func()) bool {
@@ -16,6 +21,10 @@ func (t *Tasks) Go(f func()) bool {
 	defer t.mu.Unlock()
 	if t.closed {
 		return false
+	}
+	if t.labels != nil {
+		defer SetGoroutineLabels(GoroutineLabels())
+		SetGoroutineLabels(*t.labels)
 	}
 	t.wg.Go(f) // Stops when the node's root context ends.
 	return true

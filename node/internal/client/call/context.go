@@ -12,7 +12,7 @@ import (
 )
 
 // A handlerContext ends with the caller's context, at the deadline, when the hold is lost and when
-// the handler returns. It has none of the caller's values but its pprof labels, so that a handler behaves the same on
+// the handler returns. Of the caller's values it has only the pprof labels, so that a handler behaves the same on
 // every node.
 //
 // A timer and two registrations cost more than the rest of a local call. They are created only if
@@ -42,7 +42,7 @@ func (c *handlerContext) Value(key any) any {
 	case handlerKey, base.RecheckKey:
 		return c
 	}
-	// A local handler runs on its caller's goroutine, whose pprof labels must outlast an entity's label.
+	// A local handler runs on its caller's goroutine, and an entity's label must join the caller's labels.
 	if key != nil && reflect.TypeOf(key).PkgPath() == "runtime/pprof" {
 		return c.caller.Value(key)
 	}

@@ -5,7 +5,9 @@ package functions_test
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"runtime/pprof"
 	"slices"
 	"strings"
@@ -17,9 +19,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/entity"
+	"github.com/oarlock/oarlock/node/barrier"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/crash"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 	"github.com/oarlock/oarlock/node/pool"
@@ -80,27 +83,84 @@ func TestSync_ValuePanics(t *testing.T) {
 	})
 }
 
-// An entity's handler borrows its caller's goroutine, and must give the caller's label back.
-func TestEntity_RestoresTheCallersLabel(t *testing.T) {
+// A function that borrows its caller's goroutine gives the caller's labels back, even if its context lacks them.
+func TestLabels_AreRestored(t *testing.T) {
+	for _, k := range slices.DeleteFunc(kinds(), func(k kind) bool { return !k.inline || !k.labeled }) {
+		t.Run(k.name, func(t *testing.T) {
+			k.try(t, func(r *trial) {
+				want := crash.NewLabel("task", "outer", "key")
+				pprof.Do(r.ctx, want.Set(), func(context.Context) {
+					unrelated, cancel := context.WithTimeout(context.Background(), time.Minute)
+					defer cancel()
+					_ = k.run(unrelated, r.n, func(context.Context) error {
+						r.calls.Add(1)
+						return nil
+					})
+					got, header := ownLabel()
+					if r.calls.Load() == 0 || got != want || !strings.Contains(header, "payments") {
+						r.t.Errorf("after %d calls: got the header %s, want %v and the user's label", r.calls.Load(), header, want)
+					}
+				})
+			})
+		})
+	}
+}
+
+// A goroutine of the node serves all keys, so its crash must not blame the key whose call has started it.
+func TestLabels_StayOffTheNodesGoroutines(t *testing.T) {
 	kind{run: runTask}.try(t, func(r *trial) {
-		k := must(entity.Open[int](r.ctx, r.n, "accounts", nil))
-		op := entity.Define(k, "read", func(context.Context, *account, int) (int, error) { return 0, nil })
-		go k.Serve(r.ctx) // Stops with the trial.
-		var after atomic.Pointer[crash.Label]
-		r.start(func(ctx context.Context) error {
-			pprof.Do(ctx, pprof.Labels("step", "call"), func(ctx context.Context) {
-				must(op.Call(ctx, "other", 0))
-				if label, header := ownLabel(); strings.Contains(header, "step") {
-					after.Store(&label)
-				}
+		got := make(chan crash.Label, 1)
+		r.start(func(context.Context) error {
+			bridge.Of(r.n).Runtime.Tasks.Go(func() { // Stops at once.
+				label, _ := ownLabel()
+				got <- label
 			})
 			return nil
 		})
-		time.Sleep(10 * time.Second)
-		if got, want := after.Load(), crash.NewLabel("task", workName, workKey); got == nil || *got != want {
-			r.t.Errorf("got the label %v, want %v and the user's label", got, want)
+		if label := <-got; label != (crash.Label{}) {
+			r.t.Errorf("got the label %v, want none", label)
 		}
 	})
+}
+
+// A nil pointer is also an ordinary error for the functions that are no kind of work.
+func TestNilPointer_OtherFunctions(t *testing.T) {
+	var nilPointer error = (*fs.PathError)(nil)
+	for name, run := range map[string]func(context.Context, *node.Node) error{
+		"Answer": func(ctx context.Context, n *node.Node) error {
+			must(n.Answer(workName, func(context.Context, string, []byte) ([]byte, error) { return nil, nilPointer }))
+			_, err := n.Ask(ctx, n.ID(), workName, nil)
+			return err
+		},
+		"Update": func(ctx context.Context, n *node.Node) error {
+			_, err := n.ShardAt(1).Update(ctx, workKey, func([]byte) ([]byte, error) { return nil, nilPointer })
+			return err
+		},
+		"Hold": func(ctx context.Context, n *node.Node) error {
+			return barrier.Hold(ctx, n, workName, func(context.Context, node.Token) error { return nilPointer })
+		},
+		"Double": func(ctx context.Context, n *node.Node) error {
+			return barrier.Double(ctx, n, workName, 1, func(context.Context, int) error { return nilPointer })
+		},
+		"OnShutdown": func(ctx context.Context, n *node.Node) error {
+			must(n.OnShutdown(func(context.Context) error { return nilPointer }))
+			return n.Shutdown(ctx)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			kind{run: runTask}.try(t, func(r *trial) {
+				defer func() {
+					if value := recover(); value != nil {
+						r.t.Errorf("got the panic %v", value)
+					}
+				}()
+				err := run(r.ctx, r.n)
+				if err == nil || errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "nil pointer") {
+					r.t.Errorf("got %v, want an error that names the nil pointer", err)
+				}
+			})
+		})
+	}
 }
 
 // Prepare runs under the label of its key, which moves despite a panic.
