@@ -87,12 +87,22 @@ func encode(texts ...string) string {
 	if len(texts) == 1 && utf8.ValidString(texts[0]) && !strings.HasPrefix(texts[0], `"`) {
 		return texts[0]
 	}
-	var list []byte
+	var list strings.Builder
+	list.Grow(len(texts) * (len(texts[0]) + len(`""`)))
 	for _, text := range texts {
-		list = strconv.AppendQuote(list, text)
+		if strings.ContainsFunc(text, mayNeedEscape) {
+			list.WriteString(strconv.Quote(text))
+			continue
+		}
+		// Quote would cost each key of a batch more than the rest of the loop does.
+		list.WriteByte('"')
+		list.WriteString(text)
+		list.WriteByte('"')
 	}
-	return string(list)
+	return list.String()
 }
+
+func mayNeedEscape(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }
 
 // decode is the inverse of encode. It returns at least one text.
 func decode(field string) (texts []string) {
