@@ -326,3 +326,14 @@ func BenchmarkKeepUnknown(b *testing.B) {
 		})
 	}
 }
+
+// The tag omitzero omits an array whose elements are zero. Those elements keep their unknown fields like any others.
+func TestKeepUnknown_ZeroArray(t *testing.T) {
+	type route struct {
+		Ends [2]point `json:",omitzero"`
+		Name string   `json:",omitempty"`
+	}
+	const zero = `{"Ends":[{"N":0,"x":1},{"N":0,"x":2}]`
+	wantRewrite(t, "stays zero", zero+"}", func(r *route) { r.Name = "a" }, zero+`,"Name":"a"}`)
+	wantRewrite(t, "nothing to keep", `{"Ends":[{"N":1},{"N":0}],"y":1}`, func(r *route) { r.Ends[0].N = 0 }, `{"y":1}`)
+}
