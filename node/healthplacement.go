@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
 // majorityZone returns the zone that holds most of the shard's voters, or "".
@@ -27,16 +29,36 @@ func (s ShardHealth) majorityZone(members map[string]*MemberHealth) string {
 	return ""
 }
 
+// lastingMajorityZone returns MajorityZone, or "" while a new replica is about to change the voters.
+func (s ShardHealth) lastingMajorityZone() string {
+	if slices.ContainsFunc(s.Replicas, func(r ReplicaHealth) bool { return r.Role == ReplicaJoining }) {
+		return ""
+	}
+	return s.MajorityZone
+}
+
+// overdueWarnings names the nodes whose new replicas do not catch up. owners has an element for each shard.
+func (h *Health) overdueWarnings(owners []*wire.Identity) (all []string) {
+	for _, m := range h.Members {
+		overdue := func(s ShardHealth) bool { return owners[s.Shard].GetOverdue() && owners[s.Shard].GetBehind() == m.ID }
+		if slices.ContainsFunc(h.Shards, overdue) {
+			all = append(all, fmt.Sprintf("the new replica of %s on node %s is overdue: unless there is much data to copy, "+
+				"check that node's TCP connections, its disk and its log", h.describeShards(overdue), m.Label()))
+		}
+	}
+	return all
+}
+
 // zoneWarnings names the zones whose loss would stop shards.
 func (h *Health) zoneWarnings() (all []string) {
 	zones := map[string]bool{}
 	for _, s := range h.Shards {
-		if s.MajorityZone != "" {
-			zones[s.MajorityZone] = true
+		if zone := s.lastingMajorityZone(); zone != "" {
+			zones[zone] = true
 		}
 	}
 	for _, zone := range slices.Sorted(maps.Keys(zones)) {
-		which := h.describeShards(func(s ShardHealth) bool { return s.MajorityZone == zone })
+		which := h.describeShards(func(s ShardHealth) bool { return s.lastingMajorityZone() == zone })
 		all = append(all, fmt.Sprintf("zone %q holds a majority of the replicas of %s: spread the nodes evenly over three zones to survive its loss", zone, which))
 	}
 	return all

@@ -1564,6 +1564,7 @@ type Identity struct {
 	RecoveryBase  uint64                 `protobuf:"varint,120,opt,name=recovery_base,json=recoveryBase,proto3" json:"recovery_base,omitempty"` // see Recovery
 	Format        uint32                 `protobuf:"varint,11,opt,name=format,proto3" json:"format,omitempty"`                                  // of the shard
 	Unattended    bool                   `protobuf:"varint,12,opt,name=unattended,proto3" json:"unattended,omitempty"`                          // the owner has started no callback of Own for a minute
+	Overdue       bool                   `protobuf:"varint,13,opt,name=overdue,proto3" json:"overdue,omitempty"`                                // the replica on the node "behind" has lagged for unusually long
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1685,6 +1686,13 @@ func (x *Identity) GetFormat() uint32 {
 func (x *Identity) GetUnattended() bool {
 	if x != nil {
 		return x.Unattended
+	}
+	return false
+}
+
+func (x *Identity) GetOverdue() bool {
+	if x != nil {
+		return x.Overdue
 	}
 	return false
 }
@@ -4352,7 +4360,7 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\brevision\x18\x04 \x01(\x04R\brevision\x12\x1c\n" +
 	"\tcompacted\x18\x05 \x01(\x04R\tcompacted\"1\n" +
 	"\bIdentify\x12%\n" +
-	"\x0elagging_shards\x18\x01 \x03(\rR\rlaggingShards\"\xe3\x02\n" +
+	"\x0elagging_shards\x18\x01 \x03(\rR\rlaggingShards\"\xfd\x02\n" +
 	"\bIdentity\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x1a\n" +
@@ -4369,7 +4377,8 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x06format\x18\v \x01(\rR\x06format\x12\x1e\n" +
 	"\n" +
 	"unattended\x18\f \x01(\bR\n" +
-	"unattended\"#\n" +
+	"unattended\x12\x18\n" +
+	"\aoverdue\x18\r \x01(\bR\aoverdue\"#\n" +
 	"\aBelongs\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\x04R\areplica\"#\n" +
 	"\tBelonging\x12\x16\n" +

@@ -1479,6 +1479,16 @@ func (m *Identity) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0xc0
 	}
+	if m.Overdue {
+		i--
+		if m.Overdue {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x68
+	}
 	if m.Unattended {
 		i--
 		if m.Unattended {
@@ -4758,6 +4768,9 @@ func (m *Identity) SizeVT() (n int) {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Format))
 	}
 	if m.Unattended {
+		n += 2
+	}
+	if m.Overdue {
 		n += 2
 	}
 	if m.RecoveryBase != 0 {
@@ -9185,6 +9198,26 @@ func (m *Identity) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Unattended = bool(v != 0)
+		case 13:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Overdue", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Overdue = bool(v != 0)
 		case 120:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field RecoveryBase", wireType)

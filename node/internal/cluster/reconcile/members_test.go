@@ -93,7 +93,7 @@ func TestMembers_LaggingLearner(t *testing.T) {
 		{ids{1, 2, 3}, ids{3}, ""},
 	} {
 		m := &Members{o: fakeOwnership{following: c.following}}
-		if got := m.laggingLearner(t.Context(), onNodes(c.wanted...), group); got != c.want {
+		if got := m.findLagging(t.Context(), onNodes(c.wanted...), group); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}

@@ -94,13 +94,11 @@ func TestConn_Heartbeats(t *testing.T) {
 	})
 }
 
-// A leader that lost its last other voter gets a confirmation of the last read that it sent to that
-// voter.
-func TestFactory_Confirm(t *testing.T) {
+// An answer in a learner's name confirms the last read only for a leader that has no other voter.
+func TestFactory_AnswerFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, a, _ := pair(t)
 		c := a.connect(nodeB)
-		a.f.Confirm(3, 1, 4, 5) // there is no read to confirm
 		for hint := range uint64(3) {
 			m := batchOf(nodeA, 1)
 			m.Requests[0].Type, m.Requests[0].Entries, m.Requests[0].Hint, m.Requests[0].HintHigh = pb.Heartbeat, nil, 2-hint, 7
@@ -108,14 +106,18 @@ func TestFactory_Confirm(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		a.f.Confirm(3, 1, 4, 5)
-		synctest.Wait()
-		if len(a.batches) != 1 {
-			t.Fatalf("got %d answers, want one", len(a.batches))
-		}
-		got := (<-a.batches).Requests[0]
-		if want := (pb.Message{Type: pb.HeartbeatResp, ShardID: 3, To: 1, From: 5, Term: 4, Hint: 1, HintHigh: 7}); !reflect.DeepEqual(got, want) {
-			t.Errorf("got %+v, want %+v", got, want)
+		for soleVoter, want := range map[bool]pb.Message{
+			true:  {Type: pb.HeartbeatResp, ShardID: 3, To: 1, From: 5, Term: 4, Hint: 1, HintHigh: 7},
+			false: {Type: pb.HeartbeatResp, ShardID: 3, To: 1, From: 5, Term: 4},
+		} {
+			a.f.AnswerFor(3, 1, 4, 5, soleVoter)
+			synctest.Wait()
+			if len(a.batches) != 1 {
+				t.Fatalf("sole voter %t: got %d answers, want one", soleVoter, len(a.batches))
+			}
+			if got := (<-a.batches).Requests[0]; !reflect.DeepEqual(got, want) {
+				t.Errorf("sole voter %t: got %+v, want %+v", soleVoter, got, want)
+			}
 		}
 	})
 }
