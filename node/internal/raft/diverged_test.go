@@ -32,6 +32,8 @@ func TestAnchor_Contradicts(t *testing.T) {
 // A fixedLog has its entries at their indexes. Zero entries are compacted.
 type fixedLog []pb.Entry
 
+func (l fixedLog) EntryIfReadable(_, _, index uint64) pb.Entry { return l[index] }
+
 func (l fixedLog) EntryAt(_, _, index uint64) pb.Entry { return l[index] }
 
 func (l fixedLog) Last(_, _ uint64) uint64 { return uint64(len(l) - 1) }

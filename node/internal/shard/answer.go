@@ -66,7 +66,7 @@ func (o *Ownership) handleQuery(ctx context.Context, q *wire.OwnerRequest, reply
 	case *wire.OwnerRequest_Read:
 		res := o.read(ctx, ask.Read)
 		reply.Answer = &wire.OwnerReply_Read{Read: res}
-		return res != nil
+		return o.answered(res != nil)
 	case *wire.OwnerRequest_Identify:
 		id := &wire.Identity{Node: o.rt.ID.Node, Token: uint64(o.token), Revision: uint64(o.Machine().Revision())}
 		id.Lagging, id.Recent = o.Lagging(), o.Recent()
@@ -97,15 +97,15 @@ func (o *Ownership) handleQuery(ctx context.Context, q *wire.OwnerRequest, reply
 	case *wire.OwnerRequest_ListJobs:
 		res := query.Jobs(o.Machine(), ask.ListJobs)
 		reply.Answer = &wire.OwnerReply_Jobs{Jobs: res}
-		return res != nil
+		return o.answered(res != nil)
 	case *wire.OwnerRequest_ListRecords:
 		page := query.Records(o.Machine(), ask.ListRecords)
 		reply.Answer = &wire.OwnerReply_Records{Records: page}
-		return page != nil
+		return o.answered(page != nil)
 	case *wire.OwnerRequest_Former:
 		page := query.History(o.Machine(), ask.Former)
 		reply.Answer = &wire.OwnerReply_Changes{Changes: page}
-		return page != nil
+		return o.answered(page != nil)
 	}
 	return false
 }

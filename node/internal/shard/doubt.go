@@ -15,7 +15,7 @@ type Doubt int
 const (
 	NoDoubt      Doubt = iota
 	Undecided          // The replica differs from another, and no majority shows which is right.
-	DamagedFiles       // Reading the replica may fail the node.
+	DamagedFiles       // A read of the replica may fail.
 	Outvoted           // The replica differs from the majority.
 )
 
@@ -31,7 +31,8 @@ func (d Doubt) String() string {
 // Doubt returns what the checks for damage have found about the local replica. It does not block.
 func (local *Local) Doubt() Doubt { return local.doubt(local.ID) }
 
-// yieldFor is how long a replica leaves the shard to other owners after it has withheld its state.
+// yieldFor is how long a replica leaves the shard to other owners after it has withheld its state, or
+// has met damage.
 const yieldFor = time.Minute
 
 // A withholding has the times at which a leader first and last refused to send its state in a term.
@@ -72,12 +73,31 @@ func (rep *Replica) withholdsState() bool {
 	return true
 }
 
-// Yields reports whether another replica must own the shard in order to send its state, even if only this
-// node could work on the shard. The receiver may be nil.
+// readFailed notes that the state or the log could not be read. If the cause is damage, the replica yields,
+// so that another replica can serve that read.
+func (rep *Replica) readFailed() {
+	if rep != nil && rep.store.TableDamage() != nil {
+		rep.metDamageAt.Store(new(time.Now()))
+	}
+}
+
+// ReadFailed implements expiry.Owner.
+func (o *Ownership) ReadFailed() { o.replica.readFailed() }
+
+// answered returns whether a read of the state has a result, and notes a failure.
+func (o *Ownership) answered(hasResult bool) bool {
+	if !hasResult {
+		o.ReadFailed()
+	}
+	return hasResult
+}
+
+// Yields reports whether another replica must own the shard in order to read or send its state, even if only
+// this node could work on the shard. The receiver may be nil.
 func (rep *Replica) Yields() bool {
 	if rep == nil {
 		return false
 	}
-	w := rep.withheld.Load()
-	return w != nil && time.Since(w.last) < yieldFor
+	w, metDamage := rep.withheld.Load(), rep.metDamageAt.Load()
+	return w != nil && time.Since(w.last) < yieldFor || metDamage != nil && time.Since(*metDamage) < yieldFor
 }

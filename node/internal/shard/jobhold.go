@@ -1,6 +1,8 @@
 package shard
 
 import (
+	"errors"
+
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
@@ -22,6 +24,9 @@ func (o *Ownership) holdsJob(op *fsmpb.Op) bool {
 		return false
 	}
 	job, err := o.Machine().Job(lock.GetName())
+	if err != nil && !errors.Is(err, fsm.ErrNotFound) {
+		o.ReadFailed()
+	}
 	return err != nil || job.Done == 0
 }
 

@@ -8,6 +8,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -231,12 +232,13 @@ func (f *readFile) Read(b []byte) (int, error) {
 	return n, f.guard.checkRead(err)
 }
 
-// ReadAt implements io.ReaderAt. Pebble never reads beyond the end of a table, so a short read is damage.
+// ReadAt implements io.ReaderAt. Pebble never reads beyond the end of a table, so a short read is damage,
+// which Pebble then reports like a wrong checksum.
 func (f *readFile) ReadAt(b []byte, off int64) (int, error) {
 	defer f.guard.uses.Begin().End()
 	n, err := f.File.ReadAt(b, off)
 	if n < len(b) && errors.Is(err, io.EOF) && strings.HasSuffix(f.name, ".sst") {
-		err = fmt.Errorf("%w: %s ends before byte %d", ErrDamaged, f.name, off+int64(len(b)))
+		return n, fmt.Errorf("%w: %w: %s ends before byte %d", ErrDamaged, pebble.ErrCorruption, f.name, off+int64(len(b)))
 	}
 	return n, f.guard.checkRead(err)
 }

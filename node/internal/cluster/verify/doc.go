@@ -9,6 +9,6 @@
 //  3. The replicas that differ twice are stored in the system shard, so a restart does not clear them.
 //     Each node reports those that it runs.
 //
-// Hashing reads through the database, where a damaged table would fail the node. Only nodes whose scrub
-// has just passed are therefore compared.
+// Only nodes whose scrub has just passed are compared. Damage that an ordinary read meets becomes a
+// finding too.
 package verify

@@ -28,6 +28,8 @@ func IsVote(m *pb.Message) bool {
 // may read the disk.
 type EntryReader interface {
 	EntryAt(shard, replica, index uint64) pb.Entry
+	// EntryIfReadable takes a damaged entry for a missing entry, while EntryAt fails the node.
+	EntryIfReadable(shard, replica, index uint64) pb.Entry
 	Last(shard, replica uint64) uint64
 }
 
@@ -65,7 +67,7 @@ func (k *entryKeys) previous(m *pb.Message) uint64 {
 			return e.key
 		}
 	}
-	e := k.log.EntryAt(m.ShardID, m.From, m.LogIndex)
+	e := k.log.EntryIfReadable(m.ShardID, m.From, m.LogIndex)
 	if e.Term != m.LogTerm {
 		return 0
 	}

@@ -13,7 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
@@ -216,21 +215,4 @@ func (s *site) coldTable() string {
 		return int(info.Size())
 	}
 	return slices.MaxFunc(s.files(2, "state/*.sst"), func(a, b string) int { return size(a) - size(b) })
-}
-
-// An owner whose open tables are emptied fails with the cause, and another node serves the reads.
-func TestEmptiedTable(t *testing.T) {
-	runSite(t, func(c *node.Config) { c.NoDailyVerify = true }, func(t *testing.T, s *site) {
-		table := s.coldTable()
-		s.PinOwner(1, 2)
-		s.AwaitOwnedBy(1, 2)
-		s.MayFail(2)
-		s.must(cut.apply(table, 0))
-		for k := range 50 {
-			_, err := s.Node(0).ShardAt(1).Get(t.Context(), fmt.Sprint("cold", k))
-			s.must(err)
-		}
-		harness.WantErr(t, "the former owner", s.Node(2).Err(), node.ErrDirUnusable)
-		s.Kill(2)
-	})
 }

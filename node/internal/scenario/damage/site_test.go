@@ -34,6 +34,11 @@ type site struct {
 
 // runSite runs f on three nodes. configure may be nil.
 func runSite(t *testing.T, configure func(*node.Config), f func(*testing.T, *site)) {
+	runSiteIn(t, func(*env.Env) {}, configure, f)
+}
+
+// runSiteIn is runSite with a change to the environment of each start.
+func runSiteIn(t *testing.T, change func(*env.Env), configure func(*node.Config), f func(*testing.T, *site)) {
 	s := &site{root: t.TempDir()}
 	o := &nodetest.Options{
 		Config: func(i int, c *node.Config) {
@@ -46,6 +51,7 @@ func runSite(t *testing.T, configure func(*node.Config), f func(*testing.T, *sit
 			harness.ShortLogs(i, e)
 			e.FS, e.RaftFS = vfs.Default, s.raftFS
 			harness.HideHashes(i, e)
+			change(e)
 		},
 	}
 	harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {

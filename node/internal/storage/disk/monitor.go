@@ -50,7 +50,8 @@ func (s *Store) oldestWriteAge() time.Duration {
 	return age
 }
 
-// Stalled reports whether a write or sync has hung for longer than the stall timeout.
+// Stalled reports whether a write or sync has hung for longer than the stall timeout, or the store is
+// Exhausted.
 func (s *Store) Stalled() bool { return s.stalled.Load() }
 
 // Slow reports whether a write or sync in progress has taken more than half an election timeout.
@@ -72,14 +73,17 @@ func (s *Store) WatchStalls(ctx context.Context, onChange func(stalled bool)) {
 			s.rt.Log.Warn("disk is slow", "took", took)
 		}
 		detector.limit = s.rt.Timing().Stall
-		stalled := detector.check(time.Now(), took)
+		stalled := detector.check(time.Now(), took) || s.Exhausted()
 		if s.stalled.Swap(stalled) == stalled {
 			continue
 		}
-		if stalled {
+		switch {
+		case stalled && s.Exhausted():
+			s.rt.Log.Error("the damaged database takes no more writes: restart the node")
+		case stalled:
 			s.rt.Stats.DiskStalls.Add(1)
 			s.rt.Log.Error("disk is stalled: this node owns no shards until the disk recovers", "took", took)
-		} else {
+		default:
 			s.rt.Log.Warn("disk has recovered")
 		}
 		onChange(stalled)

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"strings"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -39,6 +40,11 @@ func (e diskError) Unwrap() error { return errors.Unwrap(e.error) }
 func MayBeIntact(err error) bool {
 	return errors.As(Explain("", err), new(diskError)) ||
 		errors.As(err, new(syscall.Errno)) && !errors.Is(err, fs.ErrNotExist)
+}
+
+// Error leaves out a line without meaning that Pebble adds to the error of a damaged table.
+func (e diskError) Error() string {
+	return strings.ReplaceAll(e.error.Error(), "\n<corruption detail carrier>", "")
 }
 
 // Explain adds the data directory and a remedy to a disk error. It returns other errors unchanged.
