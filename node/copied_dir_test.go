@@ -227,8 +227,10 @@ func TestIdentity_OlderCopy(t *testing.T) {
 				t.Errorf("the older copy failed with %v, want ErrWentBack", err)
 			}
 			mustClose(t, n)
-			if _, err := machines[3].tryOpen(t, memAddr(i), nil); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "acknowledged") {
-				t.Errorf("open the older copy again: got %v, want ErrInvalid", err)
+			former := n.ID()
+			n = open(3, i)
+			if n.ID() == former {
+				t.Error("the older copy has started again under its ID, want a rebuild")
 			}
 		case <-time.After(30 * time.Second):
 			awaitReady(t, n)

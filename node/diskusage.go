@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
+	"github.com/oarlock/oarlock/node/internal/storage/disk"
 )
 
 // DiskUsage describes the volume of a node's data directory. Sizes are in bytes.
@@ -29,17 +30,12 @@ func (n *Node) DiskUsage() (DiskUsage, error) {
 	if err != nil {
 		return DiskUsage{}, fmt.Errorf("disk usage: %w", err)
 	}
-	names, err := fs.List(dir)
+	size, err := disk.DatabaseBytes(fs, n.dir.Path())
 	if err != nil {
 		return DiskUsage{}, fmt.Errorf("disk usage: %w", err)
 	}
-	u := DiskUsage{Free: volume.AvailBytes, Total: volume.TotalBytes}
+	u := DiskUsage{Database: size, Free: volume.AvailBytes, Total: volume.TotalBytes}
 	u.FreeInodes, u.Inodes = n.store.Inodes()
-	for _, name := range names {
-		if info, err := fs.Stat(fs.PathJoin(dir, name)); err == nil { // A compaction may have deleted it.
-			u.Database += uint64(info.Size())
-		}
-	}
 	return u, nil
 }
 

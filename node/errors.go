@@ -78,8 +78,8 @@ var (
 	// directory then prevents further starts until an operator decides which copy to keep.
 	ErrDirLocked = base.ErrDirLocked
 	// ErrDirUnusable means that the data directory is damaged, incomplete, outdated or one of two
-	// copies. A restart does not help, and the message says what does. The error may also match
-	// [ErrInvalid] or [ErrDirLocked].
+	// copies. A restart can help, because [Open] rebuilds a damaged node if the cluster allows that.
+	// The message says what else to do. The error may also match [ErrInvalid] or [ErrDirLocked].
 	ErrDirUnusable = base.ErrDirUnusable
 	// ErrNoAddress means that [Config.Advertise] is empty, and the machine does not have exactly one
 	// address to use instead. The error also matches [ErrInvalid], but a later start may succeed once

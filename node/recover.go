@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -75,6 +76,11 @@ func (n *Node) PlanRecovery(ctx context.Context, o *RecoveryOptions) (RecoveryPl
 		plan, err = s.Plan(ctx, o.inner())
 		return err
 	})
+	if errors.Is(err, ErrInvalid) { // A shard has no copy, but a rebuilt node may have set one aside.
+		for _, text := range n.asideInCluster(ctx) {
+			err = fmt.Errorf("%w\n%s", err, text)
+		}
+	}
 	if err != nil {
 		return RecoveryPlan{}, fmt.Errorf("plan recovery: %w", err)
 	}
@@ -87,7 +93,7 @@ func (n *Node) PlanRecovery(ctx context.Context, o *RecoveryOptions) (RecoveryPl
 		out.Shards = append(out.Shards, ShardRecovery{Shard: x.Shard, From: string(x.Origin), Node: source, MayBeLost: lostBy(x, n.rt.Env.Date())})
 	}
 	if len(plan.Steps) > 0 {
-		out.Consequences = append(recoveryConsequences(), n.namesakesOf(out.Remove)...)
+		out.Consequences = slices.Concat(recoveryConsequences(), n.namesakesOf(out.Remove), n.asideInCluster(ctx))
 	}
 	return out, nil
 }

@@ -46,7 +46,8 @@ type VerifyReport struct {
 // Verify looks for damage in the whole cluster now, as the cluster does daily. Each node with replicas
 // verifies the checksums of its tables. The replicas of each shard then compare their states at one log
 // index. Verify repairs nothing. A finding makes [Node.Health] degraded and its node [UnfitDamage], so
-// that node hands its shards over. Backups and new replicas are copied from other nodes if possible.
+// that node hands its shards over. Backups and new replicas are copied from other nodes if possible. A node
+// with damaged files rebuilds itself at its next start; see [Open].
 //
 // Nodes read at most 32 MiB/s, so Verify may block for minutes, and has no default deadline. Damage is
 // not an error: Verify fails only if ctx ends or with [ErrClosed].

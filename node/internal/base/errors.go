@@ -48,6 +48,9 @@ func (e *markedError) Unwrap() []error { return []error{e.error, e.class} }
 // ErrInvalidDir is ErrInvalid for a data directory whose content is damaged or incomplete.
 var ErrInvalidDir = Mark(ErrInvalid, ErrDirUnusable)
 
+// ErrMayRebuild marks an ErrDirUnusable that a later start may cure with a rebuild.
+var ErrMayRebuild = errors.New("a later start may rebuild the node")
+
 // ErrOtherReplicas is ErrInvalid for a Config.Replicas that contradicts the cluster's bootstrap plan.
 var ErrOtherReplicas = fmt.Errorf("%w", ErrInvalid)
 

@@ -4,6 +4,7 @@ package damage_test
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -29,7 +30,8 @@ func (f spoilingFS) Rename(from, to string) error {
 	return f.FS.Rename(from, to)
 }
 
-// A snapshot that is damaged before its state is restored fails the node, and so does each later start.
+// A snapshot that is damaged before its state is restored fails the node, and so does each later start
+// that may not rebuild the node.
 func TestDamagedSnapshot_NotRestored(t *testing.T) {
 	runSite(t, nil, func(t *testing.T, s *site) {
 		id := s.Node(2).ID()
@@ -40,6 +42,7 @@ func TestDamagedSnapshot_NotRestored(t *testing.T) {
 		s.write(40)
 		s.raftFS = spoilingFS{raftvfs.Default, func(name string) { flipped.apply(name, 0.99) }}
 		s.MayFail(2)
+		s.must(os.Mkdir(filepath.Join(s.dir(2), "aside-"+id), 0o700))
 		for _, next := range []harm{zeroed, deleted, ""} {
 			s.Restart(2)
 			s.Await("the node to fail", func() bool { return s.Node(2).Err() != nil })

@@ -16,6 +16,9 @@ import (
 // and the next restore replaces its content.
 const restoringFile = "RESTORING"
 
+// ErrRestoring is base.ErrInvalidDir for a directory with that mark.
+var ErrRestoring = fmt.Errorf("%w", base.ErrInvalidDir)
+
 // Stopped is the directory of a node that is not running, opened for reading only.
 type Stopped struct {
 	Path  string
@@ -188,7 +191,7 @@ func (t *Draft) removeCreated() {
 // checkRestored rejects a directory whose restore was interrupted.
 func (d *Dir) checkRestored() error {
 	if _, err := d.fs.Stat(d.Path(restoringFile)); err == nil {
-		return fmt.Errorf("%w: Config.Dir = %q holds a restore that was interrupted: run the restore again", base.ErrInvalidDir, d.dir)
+		return fmt.Errorf("%w: Config.Dir = %q holds a restore that was interrupted: run the restore again", ErrRestoring, d.dir)
 	}
 	return nil
 }

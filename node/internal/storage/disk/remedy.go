@@ -18,16 +18,14 @@ import (
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 )
 
-// Restore is the remedy for a data directory whose content is damaged or incomplete.
+// Restore is the remedy for a data directory that is damaged or incomplete, and that the node cannot rebuild.
 const Restore = "restore the whole directory as the node left it, never an older copy, " +
 	"or start as a new node with an empty directory if the other nodes have the data"
 
 const goneRemedy = "was deleted, moved, replaced or unmounted while the node was running: " + Restore
 
-// Damaged adds the remedy Restore to err, and makes it match base.ErrDirUnusable.
-func Damaged(err error) error {
-	return fmt.Errorf("%s: %w", Restore, base.Mark(err, base.ErrDirUnusable))
-}
+// Damaged makes err match base.ErrDirUnusable.
+func Damaged(err error) error { return base.Mark(err, base.ErrDirUnusable) }
 
 // diskError is a disk error that already names its remedy.
 type diskError struct{ error }
@@ -47,7 +45,8 @@ func (e diskError) Error() string {
 	return strings.ReplaceAll(e.error.Error(), "\n<corruption detail carrier>", "")
 }
 
-// Explain adds the data directory and a remedy to a disk error. It returns other errors unchanged.
+// Explain adds the data directory and a remedy to a disk error. It returns other errors unchanged. The remedy
+// for damage is left to the caller, who knows whether the node may rebuild itself.
 func Explain(dir string, err error) error {
 	var remedy string
 	switch {
@@ -70,11 +69,11 @@ func Explain(dir string, err error) error {
 		remedy = "is on a failing disk: start the node with an empty directory on a healthy disk, if the other nodes have the data. " +
 			"If several nodes fail like this, delete nothing and reboot their machines"
 	case errors.Is(err, storage.ErrDamaged), pebble.IsCorruptionError(err), errors.Is(err, raftlog.ErrCorrupt):
-		remedy = "is damaged, or on a disk that loses synced data: " + Restore
+		remedy = "is damaged, or on a disk that loses synced data"
 		err = base.Mark(err, base.ErrDirUnusable)
 	case errors.Is(err, raft.ErrWentBack):
 		// The node may have voted and acknowledged more entries since that state.
-		remedy = "is an older copy, or on a disk that loses synced data: start the node with an empty directory, if the other nodes have the data"
+		remedy = "is an older copy, or on a disk that loses synced data"
 		err = base.Mark(err, base.ErrDirUnusable)
 	case errors.Is(err, storage.ErrStoreFailed) && errors.Is(err, fs.ErrNotExist):
 		remedy = goneRemedy // A write noticed it before WatchPresence did.

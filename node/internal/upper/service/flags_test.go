@@ -6,11 +6,14 @@ import (
 	"testing"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 func TestIsPermanent(t *testing.T) {
 	for err, want := range map[error]bool{
-		node.ErrInvalid:   true,
+		node.ErrInvalid:    true,
+		base.ErrInvalidDir: true,
+		errors.Join(base.ErrInvalidDir, base.ErrMayRebuild): false,
 		node.ErrRemoved:   true,
 		node.ErrDirLocked: false,
 		errors.Join(node.ErrDirLocked, node.ErrDirUnusable): true,
