@@ -24,7 +24,9 @@ const (
 func (op operator) deck() []schedule.Fault {
 	faults := append(op.faults(), op.slowDisk(), op.deepPause())
 	maintenance := []schedule.Fault{op.rollout(), op.setReplicas()}
-	if !op.losesDisks {
+	if op.losesDisks {
+		faults = append(faults, op.flipBit())
+	} else {
 		faults = slices.DeleteFunc(faults, func(f schedule.Fault) bool { return f.Name == "wipe" })
 		maintenance = append(maintenance, op.drain())
 	}

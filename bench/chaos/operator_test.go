@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/oarlock/oarlock/bench/chaos/internal/history"
 	"github.com/oarlock/oarlock/bench/chaos/internal/schedule"
 	"github.com/oarlock/oarlock/bench/chaos/internal/workload"
@@ -34,10 +36,11 @@ func TestOperator(t *testing.T) {
 // An operator adds maintenance to the faults of a virtual cluster.
 type operator struct {
 	*virtualCluster
-	// losesDisks selects wipes instead of drains and single replicas. A wipe of the only copy of a shard
-	// would lose data without any fault of the library.
+	// losesDisks selects wipes and flipped bits instead of drains and single replicas. A wipe of the only copy
+	// of a shard would lose data without any fault of the library.
 	losesDisks bool
 	commands   *sync.WaitGroup
+	disks      map[int]vfs.FS
 }
 
 func operate(t *testing.T, seed uint64, events *history.Log) {
@@ -54,6 +57,7 @@ func operate(t *testing.T, seed uint64, events *history.Log) {
 	// With the short delay, the replicas of a node that is down start to move during a run.
 	replaceAfter := pick(r, 0, 10*time.Second)
 	o.Config = func(_ int, c *node.Config) { c.ReplaceAfter = replaceAfter }
+	op.disks = watchDisks(&o.Env)
 	t.Logf("%d nodes, %d shards, %d replicas, ReplaceAfter %v", nodes, o.Shards, o.Replicas, replaceAfter)
 
 	began := time.Now()
