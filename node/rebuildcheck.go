@@ -138,22 +138,26 @@ func (n *Node) checkStanding(ctx context.Context, former formerNode, id string) 
 	return nil
 }
 
-// claimRebuild takes the cluster's one rebuild. A node that has crashed after its claim may use that claim.
+// claimRebuild takes the cluster's one rebuild. A node that has crashed after its claim renews that claim,
+// because the period must begin with the rebuild.
 func (n *Node) claimRebuild(ctx context.Context, id string) error {
 	value, _ := json.Marshal(rebuildClaim{Node: id, Name: n.cfg.Name}) // Strings always encode.
-	r, err := n.systemShard().Txn(ctx, Txn{
-		If:   []Cond{KeyAbsent(rebuildKey)},
-		Then: []Op{PutOp(rebuildKey, value, &PutOptions{TTL: rebuildPeriod})},
-		Else: []Op{GetOp(rebuildKey)},
-	})
+	free := KeyAbsent(rebuildKey)
+	switch r, err := n.systemShard().Get(ctx, rebuildKey); {
+	case base.IsShardReply(err, ErrNotFound):
+	case err != nil:
+		return fmt.Errorf("it cannot learn of other rebuilds: %w", err)
+	case decodeRebuildClaim(r.Value).Node == id:
+		free = ModIs(rebuildKey, r.Mod)
+	default:
+		return fmt.Errorf("node %s has used the cluster's one rebuild in 24 hours", decodeRebuildClaim(r.Value).Name)
+	}
+	r, err := n.systemShard().Txn(ctx, Txn{If: []Cond{free}, Then: []Op{PutOp(rebuildKey, value, &PutOptions{TTL: rebuildPeriod})}})
 	switch {
 	case err != nil:
 		return fmt.Errorf("it cannot record the rebuild: %w", err)
-	case r.Succeeded:
-		return nil
-	}
-	if earlier := decodeRebuildClaim(r.Results[0].Record.Value); earlier.Node != id {
-		return fmt.Errorf("node %s has used the cluster's one rebuild in 24 hours", earlier.Name)
+	case !r.Succeeded:
+		return errors.New("another node has just claimed the cluster's one rebuild in 24 hours")
 	}
 	return nil
 }

@@ -81,8 +81,16 @@ func damageMutants() []mutant {
 		to:   "case outvoted && false:",
 	}, {
 		name: "second-rebuild-in-a-day", pkg: "node", testPkg: scenarios, run: "TestRebuild_Refused/SecondTime", check: "want a refusal",
-		from: "earlier.Node != id",
-		to:   "earlier.Node == \"\"",
+		from: "decodeRebuildClaim(r.Value).Node == id",
+		to:   "id != \"\"",
+	}, {
+		name: "old-claim-not-renewed", pkg: "node", testPkg: scenarios, run: "TestRebuild_OnceInADay", check: "want a new claim",
+		from: "free = ModIs(rebuildKey, r.Mod)",
+		to:   "return nil",
+	}, {
+		name: "disk-error-counts-as-damage", pkg: host, testPkg: scenarios, run: "TestRebuild_RaftDiskErrors", check: "want no sign of damage",
+		from: "h.files.lastReturned.Load(); cause != nil",
+		to:   "h.files.lastReturned.Load(); cause != nil && false",
 	}, {
 		name: "rebuild-deletes-old-files", pkg: storage + "/datadir", testPkg: storage + "/datadir", run: "TestSuspect_Replace_Crash", check: "with the table",
 		from: "d.fs.Rename(d.Path(name), d.Path(aside, to))",

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	raftvfs "github.com/lni/vfs"
 
@@ -27,6 +28,8 @@ type files struct {
 	root string // the host's directory
 
 	started sync.Map // has each Replica from its start until it is erased
+	// lastReturned is the latest failure that check has left to dragonboat, which may swallow it.
+	lastReturned atomic.Pointer[error]
 
 	mu  sync.Mutex // guards own
 	own []Replica  // replicas that such calls work on; the zero value means all
@@ -67,13 +70,17 @@ func replicaOf(name string) Replica {
 
 // check returns err if dragonboat can tolerate it, and otherwise fails the node.
 func (f *files) check(name string, err error) error {
-	if err == nil || f.returned(name) {
-		return err
+	if err == nil {
+		return nil
 	}
 	for _, fine := range []error{fs.ErrNotExist, fs.ErrExist, fs.ErrClosed, io.EOF} {
 		if errors.Is(err, fine) {
 			return err
 		}
+	}
+	if f.returned(name) {
+		f.lastReturned.Store(new(err))
+		return err
 	}
 	f.fail(fmt.Errorf("raft library's file %s: %w", name, err))
 	return err

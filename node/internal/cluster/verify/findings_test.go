@@ -2,6 +2,7 @@ package verify
 
 import (
 	"encoding/json"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -25,6 +26,15 @@ func TestReasonToRebuild(t *testing.T) {
 		stored, _ := json.Marshal(x.found)
 		if got := ReasonToRebuild(&datadir.State{Findings: stored}); got != x.want {
 			t.Errorf("%s: got %q, want %q", name, got, x.want)
+		}
+	}
+}
+
+// Health promises no rebuild after an I/O error.
+func TestDescribeFiles_Advice(t *testing.T) {
+	for text, want := range map[string]bool{"checksum mismatch": true, syscall.EIO.Error(): false} {
+		if got := describeFiles([]string{text}); strings.Contains(got, "rebuild itself") != want {
+			t.Errorf("got %q, want a mention of a rebuild: %t", got, want)
 		}
 	}
 }

@@ -274,6 +274,9 @@ func TestRebuild_DiskErrors(t *testing.T) {
 			{syscall.EIO, errorfs.OpFileSync, ""},
 			{syscall.EIO, errorfs.OpFileReadAt, ".sst"},
 			{syscall.EIO, errorfs.OpOpen, "node.json"},
+			{syscall.EBADMSG, errorfs.OpFileReadAt, ".sst"},
+			{syscall.EBADMSG, errorfs.OpOpen, "SYNCED"},
+			{syscall.EBADMSG, errorfs.OpOpen, ".log"},
 			{syscall.ENOSPC, errorfs.OpCreate, ".log"},
 			{syscall.EACCES, errorfs.OpOpen, ".sst"},
 		} {

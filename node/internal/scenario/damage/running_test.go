@@ -4,6 +4,7 @@ package damage_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -188,5 +189,56 @@ func TestDamagedTable_Apply(t *testing.T) {
 			t.Errorf("got %q, want one line about a checksum", text)
 		}
 		s.Kill(2)
+	})
+}
+
+// A node that takes no more entries leaves its shard to the others, although only this node works on the shard.
+func TestDamagedTable_Exhausted(t *testing.T) {
+	mib := harness.Scale(0, 512)
+	if mib == 0 {
+		t.Skip("only the nightly run writes enough")
+	}
+	runSite(t, noScrubs, func(t *testing.T, s *site) {
+		s.coldTable()
+		defer s.preferOwner(2)()
+		defer s.Kill(2) // nodetest would read the damage.
+		s.rot(2, flipped, coldValue(40))
+		s.load(mib, func(err error) { t.Fatal(err) })
+		s.log.Want(t, "takes no more writes")
+		s.must(s.Node(2).Err())
+		s.wantProblem(0, "restart the node")
+		s.wantWrites(0)
+	})
+}
+
+// Without another replica, a read that meets damage fails. It never reports a missing key or a short listing, and
+// the shard goes on.
+func TestDamagedTable_OnlyReplica(t *testing.T) {
+	runSite(t, noScrubs, func(t *testing.T, s *site) {
+		s.must(s.Node(0).SetReplicas(t.Context(), 1))
+		s.Await("one replica", func() bool { return len(s.Replicas(1)) == 1 })
+		s.AwaitSettled()
+		holder := s.Replicas(1)[0]
+		for k := range 50 {
+			harness.MustPut(t, s.Node(0).ShardAt(1), fmt.Sprint("cold", k), string(coldValue(k)))
+		}
+		s.write(25) // compacts the Raft log
+		s.restart(holder)
+		time.Sleep(time.Second)
+		defer s.Kill(holder) // nodetest would read the damage.
+		s.rot(holder, flipped, coldValue(25))
+		for _, i := range []int{holder, harness.Others(s.Cluster, holder)[0]} {
+			shard := s.Node(i).ShardAt(1)
+			if _, err := shard.Get(harness.Within(t, 5*time.Second), "cold25"); err == nil || errors.Is(err, node.ErrNotFound) {
+				t.Errorf("node %d: got %v, want a failed read", i, err)
+			}
+			if _, err := shard.List(harness.Within(t, 5*time.Second), "cold", nil); err == nil {
+				t.Errorf("node %d: got a listing, want a failed read", i)
+			}
+		}
+		s.write(1)
+		s.wantWrites(0)
+		s.wantProblem(0, "its database is damaged")
+		s.must(s.Node(holder).Err())
 	})
 }
