@@ -156,7 +156,8 @@ func TestClient_ScheduledLoop(t *testing.T) {
 		harness.WantErr(t, "skip the future", s.SkipLoopRounds(ctx, l.Name, time.Now().Add(time.Hour)), node.ErrInvalid)
 		s.press("loop?name=invoices", "skip-loop-rounds")
 		check(s.SkipLoopRounds(ctx, l.Name, first.Add(time.Minute)))
-		if got := must(s.Loop(ctx, l.Name)); got.InRound() || !got.Next.IsZero() || !got.Skipped.Equal(first.Add(time.Minute)) {
+		time.Sleep(time.Second) // The worker follows the schedule during the pause, and computes the next due time.
+		if got := must(s.Loop(ctx, l.Name)); got.InRound() || !got.Next.Equal(first.Add(2*time.Minute)) || !got.Skipped.IsZero() {
 			t.Errorf("got %+v, want a loop that has skipped two rounds", got)
 		}
 		s.press("loop?name=invoices", "resume-loop")
