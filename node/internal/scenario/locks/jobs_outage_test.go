@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
@@ -124,7 +125,7 @@ func TestShard_RunOnce_EndsInAnOutage(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		_, err := c.Node(0).ShardAt(1).RunOnce(t.Context(), "job", nil, func(_ context.Context, r *node.Run) ([]byte, error) {
 			apart(c)
-			<-r.Done()
+			<-bridge.HoldOf(r).Done() // Unlike r.Done, this does not count as a use of the context.
 			time.AfterFunc(time.Second, c.Heal)
 			return []byte("done"), nil
 		})
