@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
@@ -127,7 +128,7 @@ func TestNode_Shutdown_LastNodeRecordsTheJob(t *testing.T) {
 		wg.Go(func() { // stops a second after the shutdown began
 			_, err := c.Node(0).ShardAt(1).RunOnce(t.Context(), "bill", nil, func(_ context.Context, r *node.Run) ([]byte, error) {
 				close(began)
-				<-r.Done()
+				<-bridge.HoldOf(r).Done() // Unlike r.Done, this does not count as a use of the context.
 				time.Sleep(time.Second)
 				return []byte("billed"), nil
 			})
