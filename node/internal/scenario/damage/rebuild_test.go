@@ -252,7 +252,7 @@ func (crampedFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
 
 // A disk that is full, failing or forbidden starts no rebuild, and does not make a supervisor give up.
 func TestRebuild_DiskErrors(t *testing.T) {
-	var files vfs.FS = vfs.Default
+	files := vfs.Default
 	failing := func(errno syscall.Errno, kind errorfs.OpKind, suffix string) vfs.FS {
 		return errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if op.Kind == kind && strings.HasSuffix(op.Path, suffix) {

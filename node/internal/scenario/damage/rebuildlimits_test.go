@@ -22,7 +22,7 @@ import (
 
 // The next rebuild is allowed 24 hours after the last, also if a node has used a claim from an earlier start.
 func TestRebuild_OnceInADay(t *testing.T) {
-	var files vfs.FS = vfs.Default
+	files := vfs.Default
 	runSiteIn(t, func(e *env.Env) { e.FS = files }, defaultWait, func(t *testing.T, s *site) {
 		s.breakDatabase(2)
 		files = errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
