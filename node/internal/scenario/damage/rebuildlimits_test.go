@@ -90,6 +90,13 @@ func TestRebuild_RaftDiskErrors(t *testing.T) {
 		id := s.Node(2).ID()
 		s.write(25) // makes snapshots
 		s.MayFail(2)
+		// If a running node fails to save or apply a snapshot, its files stay open until the process ends; see raft.Host.Close.
+		// The node therefore gets no further entries, and has saved its last snapshot before the first error.
+		s.Isolate(2)
+		time.Sleep(time.Second)
+		s.Close(2)
+		s.Restart(2)
+		time.Sleep(time.Second)
 		s.Close(2)
 		for step, reached := int64(1), true; reached; step++ {
 			fault := &failOnce{errno: []syscall.Errno{syscall.EIO, syscall.ENOSPC}[step%2]}
