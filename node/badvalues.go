@@ -3,10 +3,13 @@ package node
 import (
 	"cmp"
 	"context"
+	"encoding/json"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 
+	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
@@ -34,20 +37,68 @@ func (n *Node) BadValues() []BadValue {
 	return slices.CompactFunc(all, func(a, b BadValue) bool { return order(a, b) == 0 })
 }
 
-// refusal returns the error with which a Live value on this node refuses a revision of a record, or nil. It
-// waits until those values have seen the revision, or ctx ends.
+// refusalTopic is the topic under which a node answers a refusalQuestion with the text of the error with which
+// its Live values refuse the record. The answer is empty if they do not.
+const refusalTopic = "oarlock/refusal"
+
+// A refusalQuestion names a revision of a record. It is sent as JSON.
+type refusalQuestion struct {
+	Shard    int
+	Key      []byte
+	Revision Revision
+}
+
+// refusal returns an error that names the nodes whose Live values refuse a revision of a record, or nil. It
+// waits until those values have seen the revision, or ctx ends. A node that does not answer refuses nothing.
 func (n *Node) refusal(ctx context.Context, shard int, key string, revision Revision) error {
+	question, err := json.Marshal(refusalQuestion{shard, []byte(key), revision})
+	if err != nil {
+		return err
+	}
+	// Gossip announces a problem only after a while, so it cannot select the nodes. It can only rank them.
+	var announced, others []membership.Member
+	for _, m := range n.clusterMembers() {
+		switch {
+		case m.ID == n.ID() || m.State == MemberAlive && m.HasProblems:
+			announced = append(announced, m)
+		case m.State == MemberAlive:
+			others = append(others, m)
+		}
+	}
+	members := slices.Concat(announced, others)
+	members = members[:min(len(members), maxAskedForProblems)]
+	answers, _ := syncx.TryMap(members, func(m membership.Member) ([]byte, error) { return n.Ask(ctx, m.ID, refusalTopic, question) })
+	var labels []string
+	var reason []byte
+	for i, answer := range answers {
+		if len(answer) > 0 {
+			labels = append(labels, n.member(members[i]).Label())
+			reason = answer
+		}
+	}
+	if len(labels) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s: %s", listNodes(labels), reason)
+}
+
+func (n *Node) answerRefusal(ctx context.Context, _ string, question []byte) ([]byte, error) {
+	var q refusalQuestion
+	if err := json.Unmarshal(question, &q); err != nil {
+		return nil, err
+	}
+	key := string(q.Key)
 	for follower := range n.badValues.followers.Range {
-		if p := follower.(*liveProgress); p.key == key && p.shard.ID() == shard {
-			p.await(ctx, revision)
+		if p := follower.(*liveProgress); p.key == key && p.shard.ID() == q.Shard {
+			p.await(ctx, q.Revision)
 		}
 	}
 	for _, v := range n.BadValues() {
-		if v.Shard == shard && v.Key == key && v.Revision == revision {
-			return v.Err
+		if v.Shard == q.Shard && v.Key == key && v.Revision == q.Revision {
+			return []byte(v.Err.Error()), nil
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // A liveProgress says how far a Live value has followed its record.

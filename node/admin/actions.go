@@ -2,11 +2,11 @@ package admin
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
-	"net/url"
 	"strings"
 
-	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node"
 )
 
 // An action is a route of the API as the dashboard offers it. GET of PREFIX/ui/name asks for
@@ -15,11 +15,23 @@ import (
 type action struct {
 	Title       string // also labels the button
 	Consequence string
-	Back        string // the page to return to
+	Back        string // the page to return to, unless the link has the parameter back
 	detail      string // if set, the page to return to instead; it takes the action's parameter name
-	done        string // the message on that page
+	deletes     bool   // the page of the subject is useless afterwards, so the action returns to the list
 	method      string // of the route; empty means POST
 	route       string // empty means the action's own name
+
+	// report reads what has become of the action, at each refresh of the page that follows. Its call has
+	// the parameters of the receipt.
+	report func(*call) (notice, error)
+	// done is the message if there is no report. It must be a fact that no later change makes untrue.
+	done string
+
+	// before runs just before the route. It may refuse the action, or add parameters for the report.
+	before func(*call) error
+	// condition names a parameter that only the dashboard adds to the route. It says what the page has shown,
+	// so that the action fails if its subject has changed meanwhile.
+	condition string
 }
 
 func actions() map[string]action {
@@ -29,11 +41,11 @@ func actions() map[string]action {
 			Consequence: "The holder may be in the middle of its work, and the next waiter starts at once. Only a check of the fencing token at the resource keeps the former holder out.",
 		},
 		"request-revoke": {
-			Title: "Ask to release", Back: "locks", done: "The holders were asked to release the lock.",
+			Title: "Ask to release", Back: "locks", before: (*call).noteHolders, report: (*call).reportRevoke,
 			Consequence: "The holders are notified. They keep the lock until they release it themselves.",
 		},
 		"forget-job": {
-			Title: "Forget job", Back: "jobs", done: "The job was forgotten.",
+			Title: "Forget job", Back: "jobs", condition: "token", before: (*call).checkJobToken, report: (*call).reportForgottenJob,
 			Consequence: "The record is deleted, so the job runs again when it is next requested, even if it has completed.",
 		},
 		"discard-message": {
@@ -41,23 +53,23 @@ func actions() map[string]action {
 			Consequence: "The message is deleted, and the sender's changes stay. An attempt that has begun may still take effect, so check the receiver before you make up for the message.",
 		},
 		"discard-messages": {
-			Title: "Discard all messages", Back: "entities", done: "The messages were discarded.",
+			Title: "Discard all messages", Back: "entities", report: (*call).reportDiscardedMessages,
 			Consequence: "All messages from this sender to this receiver are deleted, including those that are not listed. The sender's changes stay, and an attempt that has begun may still take effect.",
 		},
 		"complete-job": {
-			Title: "Mark complete", Back: "jobs", done: "The job is marked complete.",
+			Title: "Mark complete", Back: "jobs", report: (*call).reportCompletedJob,
 			Consequence: "The job is recorded as completed, with an empty result, and does not run. Do this only if its work was done.",
 		},
 		"complete-schedule": {
-			Title: "Mark complete", Back: "cron", done: "The due time is marked complete.",
+			Title: "Mark complete", Back: "cron", report: (*call).reportCompletedSchedule,
 			Consequence: "Every due time up to and including this one is recorded as completed, and does not run. Do this only if their work was done.",
 		},
 		"resume-jobs": {
-			Title: "Resume jobs", Back: homePage, done: "Jobs are running again.",
+			Title: "Resume jobs", Back: homePage, report: (*call).reportResumedJobs,
 			Consequence: "Every job and due time whose completion the restore or recovery lost runs a second time, unless it was marked complete or skipped. This cannot be undone.",
 		},
 		"finish-upgrade": {
-			Title: "Finish upgrade", Back: homePage, done: "The upgrade is finished.",
+			Title: "Finish upgrade", Back: homePage, report: (*call).reportUpgrade,
 			Consequence: "The cluster's format rises now, and older binaries cannot run after that. This cannot be undone.",
 		},
 		"backup": {
@@ -65,46 +77,48 @@ func actions() map[string]action {
 			Consequence: "The file contains all records and job results, and is not encrypted.",
 		},
 		"pause-schedule": {
-			Title: "Pause schedule", Back: "cron", done: "The schedule is paused.",
+			Title: "Pause schedule", Back: "cron", report: (*call).reportPausedSchedule,
 			Consequence: "No new run starts until the schedule is resumed. A run in progress continues.",
 		},
 		"resume-schedule": {
-			Title: "Resume schedule", Back: "cron", done: "The schedule was resumed.",
+			Title: "Resume schedule", Back: "cron", report: (*call).reportResumedSchedule,
 			Consequence: "The due times that passed during the pause run now, up to the schedule's catch-up limit.",
 		},
 		"trigger-schedule": {
-			Title: "Run now", Back: "cron", done: "A run was requested.",
+			Title: "Run now", Back: "cron", report: (*call).reportTriggeredSchedule,
 			Consequence: "This adds an extra run. If a due time has failed, that due time is retried instead.",
 		},
 		"delete-schedule": {
-			Title: "Delete schedule", Back: "cron", done: "The schedule was deleted.",
+			Title: "Delete schedule", Back: "cron", report: (*call).reportDeletedSchedule,
 			Consequence: "If the schedule is started again, it repeats every due time since its configured start.",
 		},
 		"put-task": {
-			Title: "Save task", Back: "tasks", done: "The task was saved.", method: http.MethodPut, route: "task",
+			Title: "Save task", Back: "tasks", method: http.MethodPut, route: "task",
+			condition: "if_revision", report: (*call).reportSavedTask,
 		},
 		"delete-task": {
-			Title: "Delete task", Back: "tasks", done: "The task was deleted.", method: http.MethodDelete, route: "task",
+			Title: "Delete task", Back: "tasks", deletes: true, method: http.MethodDelete, route: "task",
+			condition: "if_revision", report: (*call).reportDeletedTask,
 			Consequence: "The task stops, and its value and any pause are removed. The service may add the key again. To prevent that, pause the task instead.",
 		},
 		"pause-task": {
-			Title: "Pause task", Back: "tasks", done: "The task is paused.",
+			Title: "Pause task", Back: "tasks", report: (*call).reportPausedTask,
 			Consequence: "The task stops, and its requests get status 503 until it is resumed.",
 		},
 		"resume-task": {
-			Title: "Resume task", Back: "tasks", done: "The task was resumed.",
+			Title: "Resume task", Back: "tasks", report: (*call).reportResumedTask,
 			Consequence: "The task runs again, except in processes whose --pause-tasks names it.",
 		},
 		"restart-task": {
-			Title: "Restart task", Back: "tasks", done: "A restart was requested.",
+			Title: "Restart task", Back: "tasks", before: (*call).noteTaskRun, report: (*call).reportRestartedTask,
 			Consequence: "The task stops and runs again. A run that is already stopping and overruns its time loses the key, and the next run starts beside it. Only fencing then keeps the old run out.",
 		},
 		"pause-loop": {
-			Title: "Pause loop", Back: "loops", detail: "loop", done: "The loop is paused.",
+			Title: "Pause loop", Back: "loops", detail: "loop", report: (*call).reportPausedLoop,
 			Consequence: "No new call starts until the loop is resumed. Calls in progress continue. A paused loop is never reported as late.",
 		},
 		"resume-loop": {
-			Title: "Resume loop", Back: "loops", detail: "loop", done: "The loop was resumed.",
+			Title: "Resume loop", Back: "loops", detail: "loop", report: (*call).reportResumedLoop,
 			Consequence: "The round continues where it stopped. A loop with a schedule then runs every round that it has missed, unless you skip those rounds first.",
 		},
 		"trigger-loop": {
@@ -116,26 +130,27 @@ func actions() map[string]action {
 			Consequence: "Every unfinished round up to and including this one stops or never runs, so its remaining keys are left out. Failing keys are still retried. This cannot be undone.",
 		},
 		"delete-loop": {
-			Title: "Delete loop", Back: "loops", done: "The loop was deleted.",
+			Title: "Delete loop", Back: "loops", deletes: true, report: (*call).reportDeletedLoop,
 			Consequence: "The loop's progress, failing keys and missed rounds are forgotten. If a process runs the loop again, it starts as a new loop.",
 		},
 		"drain": {
-			Title: "Drain node", Back: "nodes", done: "The node is drained and can be stopped.",
-			Consequence: "All replicas move to other nodes. Keep the page open until the drain is done: the node stops draining two minutes after you leave.",
+			Title: "Drain node", Back: "nodes", condition: "continued", before: (*call).checkStillDraining, report: (*call).reportDrain,
+			Consequence: "All replicas move to other nodes. Keep the page open until the drain is done: the node stops draining two minutes after you leave. Cancel undoes the drain.",
 		},
 		"undrain": {
-			Title: "Undo drain", Back: "nodes", done: "The node takes replicas again.",
+			Title: "Undo drain", Back: "nodes", report: (*call).reportUndrain,
 			Consequence: "Replicas, shards and partitions move back to the node.",
 		},
 		"remove": {
-			Title: "Remove node", Back: "nodes", done: "The node was removed.",
+			Title: "Remove node", Back: "nodes", report: (*call).reportRemoval,
 			Consequence: "The node can never rejoin with its current directory. Its replicas are rebuilt once a spare node can take them.",
 		},
 		"put-record": {
-			Title: "Save record", Back: "keys", done: "The record was saved.", method: http.MethodPut, route: "record",
+			Title: "Save record", Back: "keys", report: (*call).reportSavedRecord, method: http.MethodPut, route: "record",
 		},
 		"delete-record": {
-			Title: "Delete record", Back: "keys", done: "The record was deleted.", method: http.MethodDelete, route: "record",
+			Title: "Delete record", Back: "keys", deletes: true, method: http.MethodDelete, route: "record",
+			condition: "if_revision", before: (*call).pinRecord, report: (*call).reportDeletedRecord,
 			Consequence: "Watchers see the deletion at once.",
 		},
 	}
@@ -145,13 +160,28 @@ func actions() map[string]action {
 type confirmation struct {
 	action
 	Target string // the address to post to
-	Cancel string // the address to return to
+	Cancel string // the address to return to; during a drain, the address to post to in order to undo it
 	Fields [][2]string
 	Drain  *Drain
+	// IsDownload means that the browser stays on the page after the confirmation.
+	IsDownload bool
 }
 
+// routeOf returns the route as the action runs it, and removes foreign parameters from the request.
 func (c *call) routeOf(name string, a action) (route, error) {
-	return c.findRoute(cmp.Or(a.method, http.MethodPost), cmp.Or(a.route, name))
+	rt, err := c.findRoute(cmp.Or(a.method, http.MethodPost), cmp.Or(a.route, name))
+	rt.params += " " + a.condition
+	c.keepParams(rt.params, true)
+	if a.before != nil {
+		serve := rt.serve
+		rt.serve = func(c *call) (any, error) {
+			if err := a.before(c); err != nil {
+				return nil, err
+			}
+			return serve(c)
+		}
+	}
+	return rt, err
 }
 
 func (c *call) confirm(name string, a action) {
@@ -171,13 +201,18 @@ func (c *call) confirm(name string, a action) {
 
 // showConfirmation shows every parameter, so that a link cannot hide what it does.
 func (c *call) showConfirmation(name string, a action, rt route, d *Drain) {
-	data := confirmation{action: a, Target: name + "?" + c.query.Encode(), Cancel: c.returnAddress(a).String(), Drain: d}
+	data := confirmation{action: a, Target: addressOf(name, c.query), Cancel: cmp.Or(c.back, c.ownPage(a)), Drain: d, IsDownload: name == "backup"}
+	if d != nil { // The name may pass to a replacement meanwhile.
+		data.Target = link(name, "node", d.ID, "continued", true)
+		data.Cancel = withParam(link("undrain", "node", d.ID), "back", c.back)
+	}
+	data.Target = withParam(data.Target, "back", c.back)
 	for _, param := range strings.Fields(rt.params) {
 		value := Printable(c.query.Get(param))
 		if m, err := c.node.FindMember(c.query.Get(param)); param == "node" && err == nil {
 			value = m.Label() + " (" + m.ID + ")"
 		}
-		if c.query.Has(param) {
+		if c.query.Has(param) && param != a.condition {
 			data.Fields = append(data.Fields, [2]string{param, value})
 		}
 	}
@@ -190,14 +225,8 @@ func (c *call) perform(name string, a action) {
 	var result any
 	rt, err := c.routeOf(name, a)
 	if err == nil {
-		result, err = c.run(rt, func() ([]byte, error) {
-			if a.method != http.MethodPut {
-				return nil, nil
-			}
-			// A browser sends each line break as %0D%0A.
-			value, err := c.formValue("value", 6*fsm.MaxValue)
-			return []byte(strings.ReplaceAll(value, "\r\n", "\n")), err
-		})
+		c.readForm(a.isEdit())
+		result, err = c.run(rt, func() ([]byte, error) { return c.editedValue(a) })
 	}
 	d, isDrain := result.(Drain)
 	switch {
@@ -207,19 +236,45 @@ func (c *call) perform(name string, a action) {
 	case isDrain && !d.Done:
 		c.showConfirmation(name, a, rt, &d)
 	default:
-		back := c.returnAddress(a)
-		back.RawQuery = strings.TrimPrefix(back.RawQuery+"&done="+name, "&") // app.js expects this parameter last.
-		c.redirect(back.String())
+		back := c.back
+		if a.deletes {
+			back = backOf(back)
+		}
+		receipt := c.issueReceipt(name, result)
+		c.awaitReport(receipt)
+		c.redirect(withParam(cmp.Or(back, c.ownPage(a)), "done", receipt))
 	}
 }
 
-// returnAddress returns the page that follows an action. For a task, that is the list of its set.
-func (c *call) returnAddress(a action) *url.URL {
+// isEdit reports whether the action's form has a value that the user has typed.
+func (a action) isEdit() bool { return a.method == http.MethodPut }
+
+// editedValue returns the body for an action's route.
+func (c *call) editedValue(a action) ([]byte, error) {
+	if !a.isEdit() {
+		return nil, nil
+	}
+	value, err := c.formValue("value")
+	return []byte(strings.ReplaceAll(value, "\r\n", "\n")), err
+}
+
+// ownPage returns the page that follows an action by default. For a task, that is the list of its set.
+func (c *call) ownPage(a action) string {
 	if set := c.query.Get("set"); set != "" {
-		return &url.URL{Path: "task-set", RawQuery: "set=" + url.QueryEscape(set)}
+		return link("task-set", "set", set)
 	}
 	if a.detail != "" {
-		return &url.URL{Path: a.detail, RawQuery: "name=" + url.QueryEscape(c.query.Get("name"))}
+		return link(a.detail, "name", c.query.Get("name"))
 	}
-	return &url.URL{Path: a.Back}
+	return a.Back
+}
+
+// checkStillDraining keeps an open page from starting a drain again that someone has undone.
+func (c *call) checkStillDraining() error {
+	continued := c.flag("continued")
+	m, err := c.member()
+	if err == nil && continued && !m.Draining {
+		return fmt.Errorf("%w: node %s is no longer draining: the drain was undone or has expired", node.ErrConflict, m.Label())
+	}
+	return err
 }

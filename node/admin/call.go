@@ -29,6 +29,11 @@ type call struct {
 	body   []byte
 	err    error
 
+	back    string     // the page that a page or an action leads back to, if the link says so
+	form    url.Values // see readForm
+	formErr error
+	written node.Revision // of a put, for the receipt
+
 	seenHealth *node.Health // see clusterHealth
 	seenAt     time.Time
 	stopped    []int // the shards that a page does not wait for; see expectOutage

@@ -49,6 +49,7 @@ func TestHandler_BehindAuthenticatingProxy(t *testing.T) {
 			}
 			r := s.request("", "POST ui/sign-in", "token="+rootToken, "Authorization", proxy)
 			cookie, _, _ := strings.Cut(r.header.Get("Set-Cookie"), ";")
+			harness.MustPut(t, c.Node(0).Shard("k"), "k", "v")
 			for request, want := range map[string]int{"GET ui/keys": 200, "POST ui/delete-record?key=k": 303, "GET v1/status": 401} {
 				if got := s.request("", request, "", "Authorization", proxy, "Cookie", cookie).status; got != want {
 					t.Errorf("%s with %s: got status %d, want %d", request, proxy, got, want)

@@ -125,6 +125,14 @@ func (c *call) scheduleRuns() (runs []ScheduleRun, err error) {
 	return runs, err
 }
 
+func (c *call) scheduleStatus() (cron.Status, error) {
+	name, err := c.scheduleName()
+	if err != nil {
+		return cron.Status{}, err
+	}
+	return cron.Get(c.ctx(), c.node, name)
+}
+
 func (c *call) pauseSchedule() error { return c.changeSchedule(cron.Pause) }
 
 func (c *call) resumeSchedule() error { return c.changeSchedule(cron.Resume) }

@@ -3,9 +3,7 @@ package admin
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net/http"
-	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -22,9 +20,8 @@ type page struct {
 	load        func(*call) (any, error)
 }
 
-// refreshes reports whether the page keeps all of its content up to date. The editor of a record must keep
-// showing the revision that it would overwrite, so only its verdict is updated.
-func (p page) refreshes() bool { return p.load != nil && p.Name != "record" }
+// refreshes reports whether the page keeps its live regions up to date.
+func (p page) refreshes() bool { return p.load != nil }
 
 // advisesOnRestart reports whether the page says if a node may be restarted.
 func (p page) advisesOnRestart() bool { return p.Name == homePage || p.Name == "nodes" }
@@ -51,7 +48,7 @@ func pages() []page {
 		{"schedule", "Recent runs", "cron", PermRead, "name", answer((*call).scheduleRuns)},
 		{"services", "Services", "", PermRead, "", answer((*call).serviceTables)},
 		{"keys", "Keys", "", PermRead, listParams + "library", answer((*call).serviceRecords)},
-		{"record", "Record", "keys", PermRead, whereParams + "key", answer((*call).recordView)},
+		{"record", "Record", "keys", PermRead, whereParams + "key", answer((*call).recordEditor)},
 		{"timeline", "Timeline", "", PermStatus, "", answer((*call).events)},
 	}
 }
@@ -60,6 +57,7 @@ func pages() []page {
 // anything, and a proxy may rewrite it.
 func (c *call) serveDashboard(name string) {
 	c.useSession()
+	c.back = backOf("?" + c.r.URL.RawQuery)
 	reading := c.r.Method == http.MethodGet || c.r.Method == http.MethodHead
 	all := pages()
 	at := slices.IndexFunc(all, func(p page) bool { return p.Name == name })
@@ -86,15 +84,20 @@ func (c *call) serveDashboard(name string) {
 }
 
 func (c *call) showPage(p page) {
-	c.dropEmptyParams()
+	receipt := c.r.URL.Query().Get("done")
+	c.keepParams(p.params, false) // A filter form also sends the fields that were left blank.
 	err := c.admit(p.permission)
 	if err == nil {
-		err = c.parseQuery(p.params + " done")
+		err = c.parseQuery(p.params)
 	}
 	var data any
+	var report notice
 	if err == nil {
 		done := c.expectOutage()
 		data, err = p.load(c)
+		if err == nil {
+			report = c.reportOn(receipt)
+		}
 		done()
 	}
 	if err != nil {
@@ -102,17 +105,10 @@ func (c *call) showPage(p page) {
 		return
 	}
 	v := c.newView(p)
-	v.Data, v.Live, v.Flash = data, p.refreshes(), actions()[c.query.Get("done")].done
+	v.Data = data
+	v.Live = p.refreshes()
+	v.Report = report
 	c.render(v, p.Name)
-}
-
-// dropEmptyParams removes the fields that a filter form sends although they were left blank.
-func (c *call) dropEmptyParams() {
-	if query, err := url.ParseQuery(c.r.URL.RawQuery); err == nil {
-		maps.DeleteFunc(query, func(_ string, values []string) bool { return values[0] == "" })
-		c.r = c.r.Clone(c.ctx())
-		c.r.URL.RawQuery = query.Encode()
-	}
 }
 
 // redirect sends the browser to a relative address. http.Redirect would make the address absolute,

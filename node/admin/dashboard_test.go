@@ -47,6 +47,7 @@ func TestDashboard_Prefixes(t *testing.T) {
 			visit("", nil, 401, "Access token")
 			visit("/ui/sign-in", url.Values{"token": {"wrong"}}, 401, "not valid")
 			visit("/ui/sign-in?next=//other.test", url.Values{"token": {rootToken}}, 200, "Shards by node")
+			visit("/ui?utm_source=chat", nil, 200, "Shards by node")
 			visit("/ui/style.css", nil, 200, "color-scheme")
 			visit("/v1/status", nil, 401, "unauthenticated")
 			visit("/ui/sign-out", url.Values{}, 401, "Access token")

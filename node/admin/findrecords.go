@@ -38,15 +38,17 @@ func (c *call) recordsNamed(key string, patience time.Duration) (Page[Record], e
 
 // locksNamed is like recordsNamed for a lock that is in use.
 func (c *call) locksNamed(name string) (Page[Lock], error) {
-	return searchShards(c, shardPatience, func(ctx context.Context, s *node.Shard) (Lock, error) {
-		for info, err := range s.Locks(ctx, name) {
-			if err != nil || info.Name == name {
-				return lockOf(s.ID(), info, false, false), err
-			}
-			break // A name sorts first among those with its prefix.
+	return searchShards(c, shardPatience, func(ctx context.Context, s *node.Shard) (Lock, error) { return lockNamed(ctx, s, name) })
+}
+
+func lockNamed(ctx context.Context, s *node.Shard, name string) (Lock, error) {
+	for info, err := range s.Locks(ctx, name) {
+		if err != nil || info.Name == name {
+			return lockOf(s.ID(), info, true, false), err
 		}
-		return Lock{}, node.ErrNotFound
-	})
+		break // A name sorts first among those with its prefix.
+	}
+	return Lock{}, node.ErrNotFound
 }
 
 // searchShards asks all shards at once. find returns node.ErrNotFound for a shard without a result.

@@ -101,6 +101,8 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	segments := strings.Split("/"+r.URL.Path, "/")
 	section, name := segments[len(segments)-2], segments[len(segments)-1]
 	switch {
+	case name == "ui":
+		c.redirect("ui/" + homePage)
 	case section == "v1" && name != "":
 		c.serveAPI(name)
 	case section == "ui" && name != "":

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"time"
 
@@ -67,4 +68,30 @@ func (c *call) forgetJob() error {
 		return c.err
 	}
 	return s.ForgetJob(c.ctx(), name)
+}
+
+// job returns the job that the request names.
+func (c *call) job() (node.JobInfo, error) {
+	s, name := c.requiredShard(), c.required("name")
+	if c.err != nil {
+		return node.JobInfo{}, c.err
+	}
+	for job, err := range s.Jobs(c.ctx(), name) {
+		if err != nil || job.Name == name {
+			return job, err
+		}
+		break // A name sorts first among those with its prefix.
+	}
+	return node.JobInfo{}, fmt.Errorf("%w: the job %s has no record", node.ErrNotFound, quote(name))
+}
+
+// checkJobToken refuses a job that has run since the page showed it. Forgetting that run would repeat work
+// that the operator believes to be undone.
+func (c *call) checkJobToken() error {
+	shown := node.Token(c.number("token"))
+	job, err := c.job()
+	if err == nil && c.query.Has("token") && job.Token != shown {
+		return fmt.Errorf("%w: the job has changed meanwhile, and is now %v, so it was not forgotten", node.ErrConflict, job.State)
+	}
+	return err
 }

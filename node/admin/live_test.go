@@ -12,7 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A put reports a value that a Live on the answering node refuses, and waits for no other Live.
+// A put reports a value that a Live refuses, and waits for no Live of another record.
 func TestClient_Put_LiveError(t *testing.T) {
 	harness.Run(t, 2, &nodetest.Options{Shards: 2, NoReplicas: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		s := serve(t, c.Node(1), tokens())

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/oarlock/oarlock/node"
@@ -12,16 +13,23 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
-// A location says where a key belongs.
+// A location says where a key is found, and where it belongs.
 type location struct {
-	Key        Text
-	Shard      Shard
-	Records    []Record // with that key, in any shard
-	Locks      []Lock   // likewise
-	Kinds      []string // that have an entity with the key
-	Tasks      []taskView
+	Key Text
+	// Places begins with the shards that have a record or a lock with the key. It includes the default shard.
+	Places     []place
 	Partitions []poolPartition
-	Incomplete string // why some of these may be missing
+	Incomplete string // why something may be missing
+}
+
+// A place is a shard, with what it has under a key.
+type place struct {
+	Shard     Shard
+	IsDefault bool // the key itself selects this shard
+	Record    *Record
+	Lock      *Lock
+	Kinds     []string // that have an entity with the key
+	Tasks     []taskView
 }
 
 type poolPartition struct {
@@ -42,14 +50,17 @@ func (c *call) locate() (*location, error) {
 	if len(h.Shards) == 0 {
 		return nil, errNoCluster
 	}
-	s := c.node.Shard(key)
-	l := &location{Key: Text(key), Shard: c.shardsOf(h)[s.ID()]}
+	shards := c.shardsOf(h)
+	l := &location{Key: Text(key)}
+	own := place{Shard: shards[c.node.Shard(key).ID()], IsDefault: true}
+	var records []Record
+	var locks []Lock
 	var recordErr, lockErr, entityErr, taskErr error
 	var reading sync.WaitGroup // Its goroutines stop at the timeouts of their reads.
-	reading.Go(func() { l.Records, recordErr = completeItems(c.recordsNamed(key, shardPatience)) })
-	reading.Go(func() { l.Locks, lockErr = completeItems(c.locksNamed(key)) })
-	reading.Go(func() { l.Kinds, entityErr = c.findEntities(key) })
-	reading.Go(func() { l.Tasks, taskErr = c.findTasks(key) })
+	reading.Go(func() { records, recordErr = completeItems(c.recordsNamed(key, shardPatience)) })
+	reading.Go(func() { locks, lockErr = completeItems(c.locksNamed(key)) })
+	reading.Go(func() { own.Kinds, entityErr = c.findEntities(key) })
+	reading.Go(func() { own.Tasks, taskErr = c.findTasks(key) })
 	plans, err := c.poolPlans(c.ctx())
 	for _, plan := range plans {
 		l.Partitions = append(l.Partitions, poolPartition{plan.Name, partitionOf(plan.For(key), c.workerLabels(plan))})
@@ -58,10 +69,35 @@ func (c *call) locate() (*location, error) {
 		}
 	}
 	reading.Wait()
+	l.Places = placesOf(own, shards, records, locks)
 	if err := cmp.Or(recordErr, lockErr, entityErr, taskErr, err); err != nil {
 		l.Incomplete = errorOf(err).Message
 	}
 	return l, nil
+}
+
+// placesOf returns the shards with a record, then those with only a lock, and last the default shard if it has
+// neither.
+func placesOf(own place, shards []Shard, records []Record, locks []Lock) (places []place) {
+	placeOf := func(shard int) *place {
+		if at := slices.IndexFunc(places, func(p place) bool { return p.Shard.Shard == shard }); at >= 0 {
+			return &places[at]
+		}
+		p := place{Shard: shards[shard]}
+		if shard == own.Shard.Shard {
+			p = own
+		}
+		places = append(places, p)
+		return &places[len(places)-1]
+	}
+	for _, r := range records {
+		placeOf(r.Shard).Record = &r
+	}
+	for _, l := range locks {
+		placeOf(l.Shard).Lock = &l
+	}
+	placeOf(own.Shard.Shard)
+	return places
 }
 
 // completeItems returns the result of a search, with an error if some shards did not answer.

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"net/http"
@@ -17,7 +18,7 @@ import (
 // schedule run again, so it needs PermOperate as well.
 const reservedPrefix = keyspace.Prefix
 
-// livePatience is how long the answer to a put waits for the node's Live values to see the record.
+// livePatience is how long the answer to a put waits for the Live values to see the record.
 const livePatience = time.Second
 
 // A Record is an entry in a shard's key-value store; see [node.Record].
@@ -36,8 +37,8 @@ type Record struct {
 type Written struct {
 	Shard    int           `json:"shard"`
 	Revision node.Revision `json:"revision,string"` // 0 if the deleted key did not exist
-	// LiveError is set if a [node.Live] on the node that answered follows the record and refuses the value.
-	// The value is stored nevertheless.
+	// LiveError is set if a [node.Live] on some node follows the record and refuses the value. The value
+	// is stored nevertheless.
 	LiveError Text `json:"live_error,omitempty"`
 }
 
@@ -147,29 +148,87 @@ func (c *call) putRecord() (Written, error) {
 	} else {
 		rev, err = s.Put(c.ctx(), key, c.body, o)
 	}
-	written := Written{Shard: s.ID(), Revision: rev}
+	if errors.Is(err, node.ErrConflict) {
+		return Written{}, fmt.Errorf("%w: the record has changed or was deleted meanwhile, so nothing was saved", node.ErrConflict)
+	}
 	if err != nil {
-		return written, err
+		return Written{}, err
 	}
-	ctx, cancel := context.WithTimeout(c.ctx(), bridge.Allow(c.node, livePatience))
-	defer cancel()
-	switch refusal := bridge.LiveRefusal(ctx, s, key, rev); {
-	case refusal == nil:
-	case c.access.Has(PermRead):
-		written.LiveError = Text(refusal.Error())
-	default: // The error comes from the user's validation, and may quote other data.
-		written.LiveError = "the value is invalid, and the reason needs the permission read"
-	}
-	return written, nil
+	c.written = rev
+	return Written{Shard: s.ID(), Revision: rev, LiveError: c.liveRefusal(s.ID(), key, rev)}, nil
 }
 
+// liveRefusal says why Live values refuse a revision of a record, or returns "".
+func (c *call) liveRefusal(shard int, key string, rev node.Revision) Text {
+	ctx, cancel := context.WithTimeout(c.ctx(), bridge.Allow(c.node, livePatience))
+	defer cancel()
+	switch refusal := bridge.LiveRefusal(ctx, c.node.ShardAt(shard), key, rev); {
+	case refusal == nil:
+		return ""
+	case c.access.Has(PermRead):
+		return Text(refusal.Error())
+	}
+	// The error comes from the user's validation, and may quote other data.
+	return "the value is invalid, and the reason needs the permission read"
+}
+
+// A recordEditor is the page of a record.
+type recordEditor struct {
+	recordView
+	Refusal notice // empty unless the service refuses the stored value
+}
+
+func (c *call) recordEditor() (recordEditor, error) {
+	v, err := c.recordView()
+	editor := recordEditor{recordView: v}
+	if !v.Exists {
+		return editor, err
+	}
+	if refusal := c.liveRefusal(v.Shard, string(v.Key), v.Mod); refusal != "" {
+		editor.Refusal = refusalNotice(v.Key, refusal)
+	}
+	return editor, nil
+}
+
+// deleteRecord observes the condition if_revision, which the dashboard adds.
 func (c *call) deleteRecord() (Written, error) {
 	s, key := c.recordKey()
+	old := node.Revision(c.number("if_revision"))
 	if err := c.checkWrite(key); err != nil {
 		return Written{}, err
 	}
-	rev, err := s.Delete(c.ctx(), key)
-	return Written{Shard: s.ID(), Revision: rev}, err
+	if !c.query.Has("if_revision") {
+		rev, err := s.Delete(c.ctx(), key)
+		return Written{Shard: s.ID(), Revision: rev}, err
+	}
+	result, err := s.Txn(c.ctx(), node.Txn{
+		If:   []node.Cond{node.ModIs(key, old)},
+		Then: []node.Op{node.DeleteOp(key)},
+		Else: []node.Op{node.GetOp(key)},
+	})
+	switch {
+	case err != nil:
+		return Written{}, err
+	case !result.Results[0].Found:
+		return Written{}, fmt.Errorf("%w: the record is already gone, so nothing was deleted", node.ErrNotFound)
+	case !result.Succeeded:
+		return Written{}, fmt.Errorf("%w: the record has changed meanwhile, so nothing was deleted", node.ErrConflict)
+	}
+	return Written{Shard: s.ID(), Revision: result.Revision}, nil
+}
+
+// pinRecord makes the dashboard's deletion conditional even if the link has no revision, because only such
+// a deletion fails for a record that is gone.
+func (c *call) pinRecord() error {
+	if c.query.Has("if_revision") {
+		return nil
+	}
+	rec, err := c.getRecord()
+	if err != nil && !errors.Is(err, node.ErrNotFound) {
+		return err
+	}
+	c.query.Set("if_revision", fmt.Sprint(uint64(rec.Mod)))
+	return nil
 }
 
 func (c *call) checkWrite(key string) error {

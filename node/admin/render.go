@@ -34,7 +34,7 @@ type view struct {
 	Query    url.Values
 	Data     any
 	Err      *Error
-	Flash    string
+	Report   notice // on the action that has led to the page
 	JobsHeld bool
 	Live     bool // the page refreshes itself
 	Session  bool // the browser has a token
@@ -42,6 +42,10 @@ type view struct {
 	// SignInAddress leads to the form for a token, and from there back to this page.
 	SignInAddress string
 	HasFlags      bool // the node takes its token from a flag or variable
+	// Back is the page that the user has come from, with its filter and position. It is empty if the link does not say.
+	Back string
+	// Edit is the value of a form that could not be saved, so that the user does not lose it.
+	Edit *string
 }
 
 // Can reports whether the viewer has a permission.
@@ -61,11 +65,19 @@ func (v view) With(data any) view {
 // Section returns the name of the page in the navigation.
 func (v view) Section() string { return cmp.Or(v.Page.Parent, v.Page.Name) }
 
+// Here returns the address of the current page, without a receipt.
+func (v view) Here() string { return withParam(addressOf(v.Page.Name, v.Query), "back", v.Back) }
+
+// Link is like the function link, for a page or action that leads back to the current page.
+func (v view) Link(name string, pairs ...any) string {
+	return withParam(link(name, pairs...), "back", v.Here())
+}
+
 // Turn returns the address of another page of the current listing.
 func (v view) Turn(cursor string) string {
 	query := url.Values{}
 	for name, values := range v.Query {
-		if name != "cursor" && name != "done" {
+		if name != "cursor" {
 			query[name] = values
 		}
 	}
@@ -77,13 +89,13 @@ func (v view) Turn(cursor string) string {
 
 func (c *call) newView(p page) view {
 	_, noCookie := c.r.Cookie(sessionCookie)
-	v := view{Page: p, Access: c.access, Query: c.query, Session: noCookie == nil, SignIn: c.authorize != nil}
+	v := view{Page: p, Access: c.access, Query: c.query, Session: noCookie == nil, SignIn: c.authorize != nil, Back: c.back}
 	v.JobsHeld = len(c.access.Permissions) > 0 && c.node.JobsHeld()
 	v.Nav = slices.DeleteFunc(pages(), func(p page) bool { return p.Parent != "" || !c.access.Has(p.permission) })
 	if c.access.Has(PermStatus) {
 		c.addStatus(&v)
 	}
-	v.SignInAddress = link("sign-in", "next", c.pageAfterSignIn(v.Section()))
+	v.SignInAddress = link("sign-in", "next", c.pageAfterSignIn())
 	v.HasFlags = c.configuredByFlags()
 	return v
 }
@@ -103,8 +115,9 @@ func (c *call) addStatus(v *view) {
 // renderError shows a failure. A page that failed for a passing reason keeps refreshing itself.
 func (c *call) renderError(p page, err error) {
 	v := c.newView(p)
-	// The page shows the submitted body again, so that the user does not lose an edit.
-	v.Data = string(c.body)
+	if c.form.Has("value") {
+		v.Edit = new(strings.ReplaceAll(c.form.Get("value"), "\r\n", "\n"))
+	}
 	v.Err = c.discloseError(err)
 	v.Live = p.refreshes() && v.Err.Status == http.StatusServiceUnavailable
 	if v.SignIn && (errors.Is(err, ErrUnauthenticated) || errors.Is(err, ErrForbidden)) {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"encoding/base64"
 	"fmt"
 	"net/http"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
 )
 
@@ -17,6 +19,8 @@ import (
 const (
 	sessionCookie = "oarlock_token"
 	maxSignIn     = 8 << 10 // bytes of the form
+	// maxEdit is the size of the longest value in a form. A browser sends each line break as %0D%0A.
+	maxEdit = 6 * fsm.MaxValue
 )
 
 // useSession takes the call's token from the cookie.
@@ -31,50 +35,50 @@ func (c *call) useSession() {
 }
 
 func (c *call) signIn() {
+	next := c.r.URL.Query().Get("next")
+	name, _, _ := strings.Cut(next, "?")
+	isEdit := actions()[name].isEdit()
+	c.readForm(isEdit)
 	token, err := c.checkSignIn()
 	if err != nil {
 		c.renderError(page{Title: "Sign in"}, err)
 		return
 	}
 	c.setSession(base64.RawURLEncoding.EncodeToString([]byte(token)), 0)
-	c.redirect(c.checkedAddress(c.r.URL.Query().Get("next")))
+	if isEdit && c.form.Has("value") {
+		// The sign-in has interrupted a save. With this status, the browser posts the form again, to the action.
+		c.w.Header().Set("Location", c.checkedAddress(next))
+		c.w.WriteHeader(http.StatusTemporaryRedirect)
+		return
+	}
+	c.redirect(c.checkedAddress(next))
 }
 
 // pageAfterSignIn returns the relative address to return to after signing in from the current request.
-func (c *call) pageAfterSignIn(section string) string {
-	switch name := path.Base(c.r.URL.Path); {
-	case name == "sign-in":
+func (c *call) pageAfterSignIn() string {
+	name := path.Base(c.r.URL.Path)
+	if name == "sign-in" {
 		return c.r.URL.Query().Get("next")
-	case c.r.Method == http.MethodPost: // A link cannot repeat the form.
-		return section
-	default:
-		return (&url.URL{Path: name, RawQuery: c.r.URL.RawQuery}).String()
 	}
+	return withParam((&url.URL{Path: name, RawQuery: c.r.URL.RawQuery}).String(), "back", c.back)
 }
 
 // checkedAddress returns the address if it names a page or confirmation that the sender may see, and otherwise
-// the first such page. Anyone can write a link, so the result must never lead to another site.
+// the first such page.
 func (c *call) checkedAddress(address string) string {
 	allowed := slices.DeleteFunc(pages(), func(p page) bool { return !c.access.Has(p.permission) })
-	name, rawQuery, _ := strings.Cut(address, "?")
-	_, isAction := actions()[name]
-	query, err := url.ParseQuery(rawQuery)
-	isAllowed := isAction || slices.ContainsFunc(allowed, func(p page) bool { return p.Name == name })
-	if isAllowed && err == nil {
-		query.Del("done") // A link must not claim that a change was made.
-		return (&url.URL{Path: name, RawQuery: query.Encode()}).String()
-	}
+	fallback := homePage
 	if at := slices.IndexFunc(allowed, func(p page) bool { return p.Parent == "" }); at >= 0 {
-		return allowed[at].Name
+		fallback = allowed[at].Name
 	}
-	return homePage
+	for name := range actions() {
+		allowed = append(allowed, page{Name: name})
+	}
+	return cmp.Or(localAddress(address, allowed), fallback)
 }
 
 func (c *call) checkSignIn() (token string, err error) {
-	if err := c.checkOrigin(); err != nil {
-		return "", err
-	}
-	token, err = c.formValue("token", maxSignIn)
+	token, err = c.formValue("token")
 	if err != nil {
 		return "", err
 	}
@@ -99,15 +103,28 @@ func (c *call) setSession(value string, maxAge int) {
 	})
 }
 
-// formValue reads a form and returns one of its fields.
-func (c *call) formValue(field string, limit int64) (string, error) {
-	body, err := c.readAtMost(limit)
-	if err != nil {
-		return "", err
+// readForm reads the form before the sender is known, so that an edit survives the end of a sign-in. It reads
+// no form from another origin, whose value the user would otherwise save by signing in.
+func (c *call) readForm(isEdit bool) {
+	c.formErr = c.checkOrigin()
+	if c.formErr != nil {
+		return
 	}
-	form, err := url.ParseQuery(string(body))
-	if err != nil || !form.Has(field) {
+	limit := int64(maxSignIn)
+	if isEdit {
+		limit += maxEdit
+	}
+	var body []byte
+	body, c.formErr = c.readAtMost(limit)
+	if form, err := url.ParseQuery(string(body)); err == nil {
+		c.form = form
+	}
+}
+
+// formValue returns a field of the form that readForm has read.
+func (c *call) formValue(field string) (string, error) {
+	if c.formErr == nil && !c.form.Has(field) {
 		return "", fmt.Errorf("%w: the form has no readable field %q", node.ErrInvalid, field)
 	}
-	return form.Get(field), nil
+	return c.form.Get(field), c.formErr
 }

@@ -47,7 +47,7 @@ func taskQuery(set, key string) url.Values { return url.Values{"set": {set}, "ke
 
 // putTask removes the spaces from the JSON, because only equal bytes leave a task running.
 func (c *call) putTask() error {
-	return c.changeTask(func(s *taskstore.Store, ctx context.Context, key string) error {
+	return c.changeTask(func(s *taskstore.Store, _ context.Context, key string) error {
 		if !utf8.Valid(c.body) {
 			return fmt.Errorf("%w: the value is not UTF-8", node.ErrInvalid)
 		}
@@ -55,22 +55,42 @@ func (c *call) putTask() error {
 		if err := json.Compact(&value, c.body); err != nil {
 			return fmt.Errorf("%w: the value is not JSON: %w", node.ErrInvalid, err)
 		}
-		return s.Put(ctx, key, value.Bytes())
+		return c.swapTask(s, key, value.Bytes())
 	})
 }
 
 // deleteTask refuses an unknown key, so that an operator notices a typing error.
 func (c *call) deleteTask() error {
-	return c.changeTask(func(s *taskstore.Store, ctx context.Context, key string) error {
-		_, revision, err := s.Get(ctx, key)
-		if err != nil {
-			return err
-		}
-		if revision == 0 {
-			return taskstore.ErrNoKey
-		}
-		return s.Delete(ctx, key)
+	return c.changeTask(func(s *taskstore.Store, _ context.Context, key string) error {
+		return c.swapTask(s, key, nil)
 	})
+}
+
+// swapTask stores a key's value, or deletes the key if value is nil. The dashboard adds the condition if_revision.
+func (c *call) swapTask(s *taskstore.Store, key string, value []byte) (err error) {
+	old := node.Revision(c.number("if_revision"))
+	if c.err != nil {
+		return c.err
+	}
+	c.written, err = s.Swap(c.ctx(), key, value, func(current node.Revision) error {
+		switch {
+		case current == 0 && value == nil:
+			return taskstore.ErrNoKey
+		case current != old && c.query.Has("if_revision"):
+			return fmt.Errorf("%w: the task has changed or was deleted meanwhile, so nothing was done", node.ErrConflict)
+		}
+		return nil
+	})
+	return err
+}
+
+// noteTaskRun lets a report tell the task's current run from the next.
+func (c *call) noteTaskRun() error {
+	t, err := c.taskView()
+	if t.State != taskUnknown {
+		c.query.Set("token", fmt.Sprint(uint64(t.Token)))
+	}
+	return err
 }
 
 func (c *call) pauseTask() error { return c.changeTask((*taskstore.Store).Pause) }

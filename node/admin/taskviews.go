@@ -34,9 +34,10 @@ func (c *call) overviewTasks(h node.Health) taskOverview {
 // A taskView describes one key of a set, which need not exist.
 type taskView struct {
 	Task
-	Set    string
-	Stored bool   // the key has a value or a pause
-	Value  string // empty if the key is not in the set
+	Set      string
+	Stored   bool          // the key has a value or a pause
+	Revision node.Revision // of that record
+	Value    string        // empty if the key is not in the set
 }
 
 // Exists reports whether the key is stored or has a run.
@@ -59,7 +60,7 @@ func (c *call) readTask(ctx context.Context, set TaskSet, key string) (taskView,
 	if revision != 0 || set.OnDemand {
 		c.taskHolders(ctx, set).describe(ctx, tasks)
 	}
-	return taskView{Task: tasks[0], Set: set.Name, Stored: revision != 0, Value: editableJSON(record.Value)}, nil
+	return taskView{Task: tasks[0], Set: set.Name, Stored: revision != 0, Revision: revision, Value: editableJSON(record.Value)}, nil
 }
 
 // editableJSON indents a value, and escapes its invisible characters. The escapes of reveal would not

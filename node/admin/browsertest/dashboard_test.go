@@ -119,7 +119,7 @@ func TestDashboard_RestoreAndDrain(t *testing.T) {
 		t.Fatal("the job ended before the confirmation")
 	}
 	b.press("#confirm")
-	b.awaitText("Jobs are running again.")
+	b.awaitText("Jobs are no longer held.")
 	b.await("the banner is gone", "!document.querySelector('.hold')")
 	check(<-ran)
 
@@ -128,7 +128,7 @@ func TestDashboard_RestoreAndDrain(t *testing.T) {
 	b.awaitText("2 replicas left")
 	c.Name, c.Dir, c.Join = "new", t.TempDir(), []string{n.Addr()}
 	open(t, c)
-	b.awaitText("The node is drained")
+	b.awaitText("The node restored is drained")
 	b.screenshot("drained")
 	if got := n.Status().Drain; got != node.DrainComplete {
 		t.Errorf("got the drain state %v, want it complete", got)

@@ -126,7 +126,7 @@ func (s *shift) readAge() {
 	s.awaitText("app-0 for at least")
 }
 
-// freeze leaves a page open whose content is not refreshed.
+// freeze leaves an editor open, of which only parts are refreshed.
 func (s *shift) freeze() {
 	s.open(s.pages + fmt.Sprintf("record?key=%s&shard=%d", invoice, s.shard))
 	s.frozen.Store(true)

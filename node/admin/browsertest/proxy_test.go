@@ -37,5 +37,5 @@ func TestDashboard_BasicProxy(t *testing.T) {
 	b.awaitText("written-later")
 	b.open(proxy.URL + "/ui/delete-record?key=written-later") // The browser still knows the password.
 	b.press("#confirm")
-	b.awaitText("The record was deleted.")
+	b.awaitText(`The record "written-later" is deleted.`)
 }

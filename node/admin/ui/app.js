@@ -39,6 +39,11 @@ function signInFromAddress() {
   try {
     token = decodeURIComponent(token);
   } catch {} // The token has a percent sign that was pasted without an escape.
+  if (byId("sign-in")) {
+    byId("token").value = token; // This form may carry an edit.
+    byId("sign-in").submit();
+    return true;
+  }
   const form = Object.assign(document.createElement("form"), { method: "post", action: byId("main").dataset.signIn });
   form.append(Object.assign(document.createElement("input"), { type: "hidden", name: "token", value: token }));
   document.body.append(form);
@@ -70,9 +75,12 @@ function update(region, next) {
   if (focused >= 0) (same()[focused] ?? same()[0] ?? byId("main")).focus({ preventScroll: true });
 }
 
-// A page that cannot be loaded again, such as an editor, takes only the verdict from another page.
+// A page that cannot be loaded again, such as a confirmation, takes only the verdict from another page.
 const takesOnlyVerdict = (form) => !form && !("refresh" in document.body.dataset);
 const liveRegions = (form) => [...document.querySelectorAll(takesOnlyVerdict(form) ? "#chip, #alerts" : "[data-live]")];
+
+// hasEdit reports whether the user would lose typed text if the page were left.
+const hasEdit = () => [...document.querySelectorAll("textarea")].some((field) => field.value !== field.defaultValue);
 
 // load fetches the page again, or repeats its form, and shows the result. It returns why the page's content
 // is not current, or "". The verdict is updated even then.
@@ -81,7 +89,8 @@ async function load(form) {
     method: form ? "POST" : "GET",
     signal: AbortSignal.timeout(answerTimeout),
   });
-  if (response.redirected && !takesOnlyVerdict(form)) {
+  if (form?.inert) return ""; // The user has pressed a button meanwhile.
+  if (response.redirected && !takesOnlyVerdict(form) && !hasEdit()) {
     location.replace(response.url);
     return "";
   }
@@ -89,7 +98,14 @@ async function load(form) {
   if (!page.getElementById("alerts")) throw new Error("the answer has status " + response.status + ", and is not from the node");
   const regions = liveRegions(form);
   const error = page.querySelector("#error .notice");
+  if (form && error && response.status === 409) {
+    // Someone has undone the drain, or the node is down. Another request could begin a new drain.
+    form.inert = true;
+    form.closest("section").replaceWith(page.getElementById("error"));
+    return "";
+  }
   if (!error && !regions.every((region) => page.getElementById(region.id))) {
+    if (hasEdit()) return "the sign-in has ended. Your edit is kept, and saving it asks you to sign in.";
     if (form) form.submit();
     else location.reload(); // The session has ended, or an error has passed.
     return "";
@@ -109,6 +125,39 @@ function showStale(since, cause) {
   const text = cause && `Not updated since ${since.toISOString().slice(0, 19).replace("T", " ")} UTC: ${cause}`;
   if (byId("offline").textContent !== text) byId("offline").textContent = text;
   byId("offline").hidden = !text;
+}
+
+// loading is the latest call of load.
+let loading = Promise.resolve();
+
+// submitOnce disables a confirmation once it is sent, because Cancel could no longer stop the action. It lets a
+// repeated request end first, which could otherwise begin a drain again after Cancel has undone it.
+function submitOnce(form) {
+  addEventListener("pageshow", () => (form.inert = false));
+  form.addEventListener("submit", async (event) => {
+    form.inert = true;
+    if (!("repeat" in form.dataset)) return;
+    event.preventDefault();
+    await loading.catch(() => {});
+    form.action = event.submitter.getAttribute("formaction") ?? form.action;
+    form.submit();
+  });
+}
+
+// keepPlace scrolls a list to where the user has left it through a link that leads back.
+function keepPlace() {
+  const key = "oarlock-place " + location.pathname + byId("report").dataset.here;
+  try {
+    const top = sessionStorage.getItem(key);
+    sessionStorage.removeItem(key);
+    if (top) scrollTo(0, Number(top));
+  } catch {} // Storage may be disabled.
+  document.addEventListener("click", (event) => {
+    if (!event.target.closest("a[href*='back=']")) return;
+    try {
+      sessionStorage.setItem(key, scrollY);
+    } catch {}
+  });
 }
 
 async function keepFresh(form) {
@@ -135,11 +184,12 @@ async function keepFresh(form) {
     // A node that answers slowly is asked less often.
     await new Promise((resolve) => setTimeout(resolve, refreshPause + Math.min(took, refreshPause)));
     checkAge();
-    if (!form && (paused || document.hidden)) continue;
+    if (form ? form.inert : paused || document.hidden) continue;
     const began = performance.now();
     const overdue = setTimeout(markStale, answerPatience, "the node does not answer");
     try {
-      const problem = await load(form);
+      loading = load(form);
+      const problem = await loading;
       if (!problem) updated = new Date();
       showStale(updated, problem);
     } catch (error) {
@@ -155,11 +205,8 @@ document.addEventListener("DOMContentLoaded", () => {
   if (signInFromAddress()) return;
   addEventListener("hashchange", signInFromAddress); // Adding a fragment to an open page loads nothing.
   setUpTheme();
-  const address = new URL(location.href);
-  if (address.searchParams.has("done")) {
-    // Only this parameter is cut out, because re-encoding would damage keys that are not UTF-8.
-    history.replaceState(null, "", location.href.replace(/[?&]done=[a-z-]*$/, ""));
-  }
+  keepPlace();
+  document.querySelectorAll("form[data-single]").forEach(submitOnce);
   const form = document.querySelector("form[data-repeat]");
   if (form || "refresh" in document.body.dataset || byId("chip").hasChildNodes()) keepFresh(form);
 });

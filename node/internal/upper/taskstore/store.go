@@ -77,6 +77,33 @@ func (s *Store) Delete(ctx context.Context, key string) error {
 	return err
 }
 
+// Swap is like Put, or like Delete if value is nil. It changes the record only at a revision for which check
+// returns nil, and otherwise returns that error. Revision 0 stands for no record. Swap returns the revision of
+// the change.
+func (s *Store) Swap(ctx context.Context, key string, value []byte, check func(node.Revision) error) (node.Revision, error) {
+	if err := CheckEntry(key, value); err != nil {
+		return 0, err
+	}
+	for {
+		old, revision, err := s.Get(ctx, key)
+		if err != nil {
+			return 0, err
+		}
+		if err := check(revision); err != nil {
+			return 0, err
+		}
+		next := Record{Value: value, Paused: old.Paused && value != nil}
+		ops := []node.Op{s.storeOp(key, next), s.markOp()}
+		if next.Paused != old.Paused {
+			ops = s.pauseOps(key, next)
+		}
+		result, err := s.n.Shard(key).Txn(ctx, node.Txn{If: []node.Cond{node.ModIs(s.tasks+key, revision)}, Then: ops})
+		if err != nil || result.Succeeded {
+			return result.Revision, err
+		}
+	}
+}
+
 // Get returns the record of a key and its revision. Both are zero if there is no record.
 func (s *Store) Get(ctx context.Context, key string) (Record, node.Revision, error) {
 	if err := CheckKey(key); err != nil {
