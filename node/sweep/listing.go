@@ -41,6 +41,7 @@ func (r *run) openRound(ctx context.Context) {
 	}
 	now := time.Now()
 	r.pos.begin(o, r.worker.control.load().Triggered, r.worker.clock.now())
+	r.notePassBegun(o)
 	r.listing = listing{failures: r.listing.failures}
 	r.ledger.beginPass(o.round)
 	r.ledger.queue.hurry(now.Add(o.retryIn))
@@ -68,6 +69,9 @@ func (r *run) turnPage(ctx context.Context) {
 	l.page = p.keys
 	l.trail.follow(p)
 	l.isComplete = p.next == ""
+	if l.isComplete {
+		r.countKeys()
+	}
 	if len(p.keys) > 0 {
 		l.hasKeys = true
 	} else if !l.isComplete { // Page has filtered out all of its rows.
@@ -91,9 +95,12 @@ func (r *run) list(ctx context.Context, q query) (p page, ok bool) {
 		return page{}, false
 	}
 	r.warnings.setIf(errors.Is(res.err, errIgnoresAfter), "after", "loop %q: %v", r.worker.Name, errIgnoresAfter)
+	if r.pos.isListing() { // Between rounds, nothing may list again to end the error.
+		r.noteListing(res)
+	}
 	later := res.later()
 	if res.err != nil && later == 0 {
-		r.log.Warn("a loop cannot list its keys", "err", cut(res.err, maxLoggedError))
+		r.log.Warn("a loop cannot list its keys", "err", cutError(res.err, maxLoggedError))
 		r.listing.failures.Failed()
 		r.prober.pause()
 		r.evidence.listingFailed(res.began)
@@ -146,7 +153,8 @@ func (r *run) noteMisplaced() {
 
 func (r *run) endListing() {
 	r.pos.Listed = r.pos.Round
-	r.listing.page = nil // It may refer to all keys of the part.
+	r.noteListing(result{}) // A skip also ends a listing that fails.
+	r.listing.page = nil    // It may refer to all keys of the part.
 	if r.listing.hasKeys {
 		r.ledger.endPass(false)
 	} else {
@@ -186,6 +194,7 @@ func (r *run) giveUpClosed() {
 
 // noteProgress finishes the rounds that wait for no key.
 func (r *run) noteProgress() {
+	r.notePassEnded()
 	if r.pos.Listed <= r.pos.Finished { // This is true for most keys, and much cheaper than the tally.
 		return
 	}

@@ -87,6 +87,7 @@ func (s store) splitAncestors(ctx context.Context, id loops.ID) error {
 		split.Then = append(split.Then, loops.PutOp(id.Key(), p))
 		if p.Checkpoint != nil { // The first half has the counts.
 			p.Checkpoint.Done = 0
+			clearCounts(p.Checkpoint.Progress)
 		}
 		if ledger != nil {
 			p.Checkpoint.Ledger = &looppb.Ledger{Unfinished: ledger.Unfinished, Served: ledger.Served, Paused: ledger.Paused}

@@ -1,0 +1,109 @@
+package sweep
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/upper/loops"
+	"github.com/oarlock/oarlock/node/internal/upper/loops/looppb"
+)
+
+// This file has how a worker answers an operator's inquiry about keys.
+
+// inquiryPatience is how long a run may take to answer. A run that waits for its running calls does not answer, and the
+// answers of the other runs must still arrive in time.
+const inquiryPatience = 250 * time.Millisecond
+
+// An inquiry waits for the goroutine of a run, which alone may use the ledger.
+type inquiry struct {
+	*looppb.Inquiry
+	answer chan []*looppb.Debtor // has room for the answer
+}
+
+// answerInquiry answers loops.InquiryTopic.
+func (w *worker) answerInquiry(ctx context.Context, _ string, question []byte) ([]byte, error) {
+	q := &looppb.Inquiry{}
+	if err := q.UnmarshalVT(question); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, w.rt.Allow(inquiryPatience))
+	defer cancel()
+	var runs []*run
+	for r := range w.runs.Range {
+		runs = append(runs, r.(*run))
+	}
+	answers := syncx.Map(runs, func(r *run) []*looppb.Debtor { return r.inquire(ctx, q) })
+	return (&looppb.Debtors{Debtors: slices.Concat(answers...)}).MarshalVT()
+}
+
+// inquire returns nil if ctx ends first. Any goroutine may call it.
+func (r *run) inquire(ctx context.Context, q *looppb.Inquiry) []*looppb.Debtor {
+	answer := make(chan []*looppb.Debtor, 1)
+	select {
+	case r.inquiries <- inquiry{q, answer}:
+		syncx.Wake(r.wake)
+	case <-ctx.Done():
+	}
+	select {
+	case debtors := <-answer:
+		return debtors
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+// answer describes the keys that the part contains, or that owe rounds here.
+func (r *run) answer(q inquiry) {
+	var debtors []*looppb.Debtor
+	for _, key := range q.Keys {
+		if d := r.ledger.debtors[string(key)]; d != nil {
+			if q.Retry && !r.isSuspended() {
+				r.ledger.queue.endBackoff(d)
+			}
+			debtors = append(debtors, r.describe(d))
+		} else if r.part.Contains(string(key)) {
+			debtors = append(debtors, &looppb.Debtor{Key: key})
+		}
+	}
+	q.answer <- debtors
+}
+
+func (r *run) describe(d *debtor) *looppb.Debtor {
+	out := &looppb.Debtor{Key: []byte(d.key), Failing: d.isFailing(), Running: d.isRunning}
+	for _, owed := range d.debts {
+		loops.AddDebt(out, owed.round)
+	}
+	next := time.Now()
+	if t := d.trouble; t != nil {
+		out.Error = []byte(t.err)
+		out.PutOff = t.notBefore.After(next)
+		next = latest(next, earliest(t.retryAt, r.ledger.queue.hurriedAt(d)))
+	}
+	if !d.isRunning && !r.isSuspended() {
+		out.NextAttempt = next.UnixNano()
+	}
+	return out
+}
+
+// backsOff reports whether a key waits for the end of a backoff, and not for the time of Later.
+func (q *queue) backsOff(d *debtor) bool {
+	return d.slot.retry != nil && d.slot.retry.heap == &q.backoffs
+}
+
+// hurriedAt returns when hurry ends the backoff of a key, or zero.
+func (q *queue) hurriedAt(d *debtor) time.Time {
+	if q.backsOff(d) {
+		return q.hurryAt
+	}
+	return time.Time{}
+}
+
+// endBackoff is like hurry for one key.
+func (q *queue) endBackoff(d *debtor) {
+	if q.backsOff(d) {
+		q.remove(d)
+		q.addDue(d)
+	}
+}
