@@ -122,12 +122,24 @@ func actions() map[string]action {
 			Consequence: "The round continues where it stopped. A loop with a schedule then runs every round that it has missed, unless you skip those rounds first.",
 		},
 		"trigger-loop": {
-			Title: "Repeat round", Back: "loops", detail: "loop", done: "The round will be repeated.",
+			Title: "Repeat round", Back: "loops", detail: "loop", report: (*call).reportRepeat,
 			Consequence: "The latest round runs again now for all keys, including those that have succeeded.",
 		},
 		"skip-loop-rounds": {
-			Title: "Skip rounds", Back: "loops", detail: "loop", done: "The rounds were skipped.",
-			Consequence: "Every unfinished round up to and including this one stops or never runs, so its remaining keys are left out. Failing keys are still retried. This cannot be undone.",
+			Title: "Skip rounds", Back: "loops", detail: "loop", report: (*call).reportSkip,
+			Consequence: "Every unfinished round that is due up to and including this time stops or never runs, so its remaining keys are left out. Failing keys are still retried. This cannot be undone.",
+		},
+		"retry-loop-key": {
+			Title: "Retry key", Back: "loops", detail: "loop", report: (*call).reportOnKey,
+			Consequence: "The key's next attempt is made now, instead of after its backoff. The key gets no extra call.",
+		},
+		"redo-loop-keys": {
+			Title: "Run key again", Back: "loops", detail: "loop", report: (*call).reportOnKey,
+			Consequence: "The key gets one more call for this round, after any rounds that it owes, even if it has succeeded. If the loop's function skips a key that has had the round, undo that effect first.",
+		},
+		"drop-loop-debts": {
+			Title: "Drop owed rounds", Back: "loops", detail: "loop", report: (*call).reportOnKey,
+			Consequence: "The key gets no further call for the rounds up to and including this one. Later rounds list the key as usual. This cannot be undone.",
 		},
 		"delete-loop": {
 			Title: "Delete loop", Back: "loops", deletes: true, report: (*call).reportDeletedLoop,

@@ -40,6 +40,7 @@ func pages() []page {
 		{"task", "Task", "tasks", PermRead, "set key", answer((*call).taskView)},
 		{"loops", "Loops", "", PermRead, "", answer((*call).loops)},
 		{"loop", "Loop", "loops", PermRead, "name", answer((*call).loopView)},
+		{"loop-keys", "Failing keys", "loops", PermRead, loopKeysParams + "escaped_name", answer((*call).loopKeysView)},
 		{"pools", "Pools", "", PermRead, "", answer((*call).pools)},
 		{"entities", "Entities", "", PermRead, "", answer((*call).entityKinds)},
 		{"entity-keys", "Entities", "entities", PermRead, pageParams + "kind", answer((*call).entityKeys)},

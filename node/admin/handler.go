@@ -53,6 +53,7 @@ type handler struct {
 	poolSummary cached[Pools]
 	kindSummary cached[[]EntityKind]
 	taskSummary cached[[]TaskSet]
+	keyScans    keyScans
 	changes     changeLog
 	activity    *activity // nil with Options.NoGraphs
 }

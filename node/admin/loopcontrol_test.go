@@ -56,12 +56,12 @@ func (r *roundLog) want(t *testing.T, when string, want ...time.Time) {
 	}
 }
 
-// press follows a button of a page through its confirmation, and returns the page that follows.
+// press follows a button of a page through its confirmation, and returns the page that reports the result.
 func (s *site) press(page, action string) string {
 	s.t.Helper()
 	button := attribute(s.want("GET ui/"+page, "", 200, action).body, "href", action)
 	form := attribute(s.want("GET ui/"+button, "", 200, "Cancel").body, "action", action)
-	return s.want("GET ui/"+s.want("POST ui/"+form, "", 303, "").header.Get("Location"), "", 200, "notice good").body
+	return s.want("GET ui/"+s.want("POST ui/"+form, "", 303, "").header.Get("Location"), "", 200, `data-live><p class="notice `).body
 }
 
 // An operator triggers, pauses, resumes and deletes a loop with Every, through a node that does not run it.
@@ -79,7 +79,7 @@ func TestClient_Loop(t *testing.T) {
 
 		got := must(s.Loop(ctx, l.Name))
 		want := admin.Loop{
-			Name: l.Name, Every: 120, Next: first.Add(l.Every), Round: first, Parts: 1, PartsFinished: 1, Done: 1,
+			Name: l.Name, Every: 120, Next: first.Add(l.Every), Round: first, Parts: 1, PartsFinished: 1, Done: 1, Keys: 1,
 			Finished: first, FinishedAt: got.FinishedAt, Took: got.Took,
 		}
 		if diff := cmp.Diff([]admin.Loop{want, want}, append(must(s.Loops(ctx)), got.Loop)); diff != "" {

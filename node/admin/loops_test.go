@@ -45,6 +45,7 @@ func TestStatus_Loops(t *testing.T) {
 		want.Parts = 1
 		want.Done = 1
 		want.Owing = 1
+		want.Keys = 2
 		time.Sleep(15 * time.Second)
 		wantLoop(want, "round of 2000-01-01 00:00:00 running")
 		time.Sleep(30 * time.Second)

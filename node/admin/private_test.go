@@ -86,8 +86,9 @@ func wantNoMarker(t *testing.T, n *node.Node) {
 	for _, screen := range append(admin.Screens(), "sign-in", "missing") {
 		requests = append(requests, "GET ui/"+screen)
 	}
-	for _, loop := range []string{"invoices", "reports"} { // The deletion is refused.
+	for _, loop := range []string{"invoices", "reports", "imports"} { // The deletion is refused.
 		requests = append(requests, "GET v1/loop?name="+loop, "GET ui/loop?name="+loop, "POST v1/delete-loop?name="+loop)
+		requests = append(requests, "GET v1/loop-keys?name="+loop, "GET ui/loop-keys?name="+loop)
 	}
 	answers := map[string]string{}
 	guarded, open := serve(t, n, tokens()), serve(t, n, nil)
@@ -139,6 +140,12 @@ func startFailingWork(ctx context.Context, n *node.Node) {
 		Keys:     func(context.Context) ([]string, error) { return []string{marker + "-report"}, nil },
 		Do:       func(context.Context, sweep.Part, string) error { return errMarked },
 		Finished: func(context.Context, sweep.Status) error { return errMarked },
+	}.Run(ctx, n)
+
+	go sweep.Loop{
+		Name: "imports", Every: time.Minute,
+		Keys: func(context.Context) ([]string, error) { return nil, errMarked },
+		Do:   func(context.Context, sweep.Part, string) error { return nil },
 	}.Run(ctx, n)
 
 	must(s.Lock(ctx, marker+"-lock", nil))

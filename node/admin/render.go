@@ -168,7 +168,7 @@ func parseTemplates() map[string]*template.Template {
 		"printable":    Printable,
 		"lacksHolders": func(s TaskSet) bool { return s.Held+s.Paused < s.Tasks },
 		"ofCron":       func(job Text) bool { return strings.HasPrefix(string(job), cronPrefix) },
-	}).ParseFS(files, "ui/layout.html", "ui/parts.html"))
+	}).ParseFS(files, "ui/layout.html", "ui/parts.html", "ui/loop-parts.html"))
 	names, _ := fs.Glob(files, "ui/*.html") // The pattern is valid.
 	all := map[string]*template.Template{}
 	for _, name := range names {

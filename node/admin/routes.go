@@ -17,6 +17,8 @@ const (
 	whereParams = "shard shard_key "
 	pageParams  = whereParams + "prefix cursor limit "
 	listParams  = pageParams + "values "
+
+	loopKeysParams = "name search all cursor limit "
 )
 
 func routes() []route {
@@ -43,6 +45,7 @@ func routes() []route {
 		{get, "loops", PermRead, "", false, items((*call).loops)},
 		{get, "loop", PermRead, "name", false, answer((*call).loop)},
 		{get, "loop-history", PermRead, "name", false, items((*call).loopHistory)},
+		{get, "loop-keys", PermRead, loopKeysParams, false, answer((*call).loopKeys)},
 		{get, "why", PermRead, "key set pool", false, answer((*call).why)},
 		{get, "pools", PermRead, "", false, answer((*call).pools)},
 		{get, "partitions", PermRead, "pool key", false, answer((*call).partitions)},
@@ -76,8 +79,9 @@ func routes() []route {
 		{post, "resume-loop", PermOperate, "name", false, done((*call).resumeLoop)},
 		{post, "trigger-loop", PermOperate, "name", false, done((*call).triggerLoop)},
 		{post, "skip-loop-rounds", PermOperate, "name through", false, done((*call).skipLoopRounds)},
-		{post, "redo-loop-keys", PermOperate, "name round", true, done((*call).redoLoopKeys)},
-		{post, "drop-loop-debts", PermOperate, "name through", true, done((*call).dropLoopDebts)},
+		{post, "retry-loop-key", PermOperate, "name key key_id", true, done((*call).retryLoopKey)},
+		{post, "redo-loop-keys", PermOperate, "name key key_id round", true, done((*call).redoLoopKeys)},
+		{post, "drop-loop-debts", PermOperate, "name key key_id through", true, done((*call).dropLoopDebts)},
 		{post, "drop-all-loop-debts", PermOperate, "name through", false, done((*call).dropAllLoopDebts)},
 		{post, "delete-loop", PermOperate, "name", false, done((*call).deleteLoop)},
 		{post, "discard-message", PermOperate, "kind key id", false, done((*call).discardMessage)},

@@ -49,7 +49,7 @@ its dashboard. Its data is deleted at the end, unless --dir is set.
 	f.StringVar(&o.dir, "dir", "", "keep the nodes' data in `DIR`, as node-1, node-2 and so on")
 	f.IntVar(&o.nodes, "nodes", 3, "number of nodes")
 	f.IntVar(&o.shards, "shards", 0, "number of shards of a new cluster (default 16)")
-	f.BoolVar(&o.demo, "demo", false, "run a sample service with tasks, records, locks, jobs and a schedule")
+	f.BoolVar(&o.demo, "demo", false, "run a sample service with tasks, a loop, entities, records, locks, jobs and a schedule")
 	f.StringVar(&o.logLevel, "log-level", "error", "`LEVEL` of the nodes' log: debug, info, warn, error or off")
 	return cmd
 }
@@ -100,6 +100,7 @@ func (r *run) dev(o devOptions) (err error) {
 	r.announce("http://"+listener.Addr().String(), token, c.addrs())
 	if o.demo {
 		r.log.line(`The demo's task "weather" fails on purpose, so that you can try to repair or pause a task.`)
+		r.log.line(`So does the key "customer-042" of its loop "invoices", which is reported within a minute.`)
 	}
 	r.log.jobHold(c.running()[0].JobsHeld())
 	return r.devConsole(c, served)

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -10,8 +11,10 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/discovery"
+	"github.com/oarlock/oarlock/node/entity"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/pool"
+	"github.com/oarlock/oarlock/node/sweep"
 	"github.com/oarlock/oarlock/node/task"
 )
 
@@ -20,7 +23,10 @@ import (
 func startDemo(n *node.Node) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	for _, part := range []func(context.Context, *node.Node) error{demoConfig, demoLock, demoLeader, demoBilling, demoService, demoPool, demoTasks} {
+	parts := []func(context.Context, *node.Node) error{
+		demoConfig, demoLock, demoLeader, demoBilling, demoService, demoPool, demoTasks, demoLoop, demoEntities,
+	}
+	for _, part := range parts {
 		wg.Go(func() { // Stops with ctx.
 			for ctx.Err() == nil {
 				_ = part(ctx, n)
@@ -131,4 +137,51 @@ func demoTasks(ctx context.Context, n *node.Node) error {
 		<-ctx.Done()
 		return nil
 	})
+}
+
+// demoLoop runs rounds that are slow enough to watch. One customer fails on purpose, and so owes more and more rounds.
+func demoLoop(ctx context.Context, n *node.Node) error {
+	var customers []string
+	for i := range 200 {
+		customers = append(customers, fmt.Sprintf("customer-%03d", i+1))
+	}
+	return sweep.Loop{
+		Name: "invoices", Schedule: cron.Every(30 * time.Second), Concurrency: 4,
+		Keys: func(context.Context) ([]string, error) { return customers, nil },
+		Do: func(ctx context.Context, _ sweep.Part, customer string) error {
+			if customer == "customer-042" {
+				return errors.New("this demo key fails on purpose, because its card has expired: retry it, or drop its rounds")
+			}
+			syncx.Sleep(ctx, 300*time.Millisecond)
+			return ctx.Err()
+		},
+	}.Run(ctx, n)
+}
+
+type demoAccount struct {
+	Cents int `json:"cents"`
+}
+
+// demoEntities serves accounts, and keeps paying into a few of them.
+func demoEntities(ctx context.Context, n *node.Node) error {
+	accounts, err := entity.Open[demoAccount](ctx, n, "accounts", nil)
+	if err != nil {
+		return err
+	}
+	deposit := entity.Define(accounts, "deposit", func(_ context.Context, e *entity.Entity[demoAccount], cents int) (int, error) {
+		e.State.Cents += cents
+		return e.State.Cents, nil
+	})
+	ctx, cancel := context.WithCancel(ctx)
+	var paying sync.WaitGroup
+	defer paying.Wait()
+	defer cancel()
+	paying.Go(func() { // Stops with ctx.
+		for syncx.Sleep(ctx, 5*time.Second) {
+			for _, account := range []string{"acme", "globex", "initech"} {
+				_, _ = deposit.Call(ctx, account, 100)
+			}
+		}
+	})
+	return accounts.Serve(ctx)
 }

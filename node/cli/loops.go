@@ -8,6 +8,9 @@ import (
 	"github.com/oarlock/oarlock/node/admin"
 )
 
+// shownRounds is how many closed rounds the command show prints.
+const shownRounds = 10
+
 func (a *app) loopsCommand() *cobra.Command {
 	changes := a.changeCommands(loopNames,
 		change{"pause", "Stop a loop from starting calls", "", "Paused %v.", (*admin.Client).PauseLoop},
@@ -17,7 +20,8 @@ func (a *app) loopsCommand() *cobra.Command {
 		change{"delete", "Delete a loop that no process runs",
 			"%v is deleted, with its progress, its failing keys and its missed rounds.", "Deleted %v.", (*admin.Client).DeleteLoop})
 	return group("loops", "List and control loops", append(changes,
-		a.listLoopsCommand(), a.showLoopCommand(), a.loopHistoryCommand(), a.skipRoundsCommand(), a.redoKeysCommand(), a.dropDebtsCommand())...)
+		a.listLoopsCommand(), a.showLoopCommand(), a.loopHistoryCommand(), a.failingKeysCommand(),
+		a.skipRoundsCommand(), a.retryKeyCommand(), a.redoKeysCommand(), a.dropDebtsCommand())...)
 }
 
 func (a *app) listLoopsCommand() *cobra.Command {
@@ -42,7 +46,7 @@ func (a *app) listLoopsCommand() *cobra.Command {
 
 func (a *app) showLoopCommand() *cobra.Command {
 	return a.remote(&cobra.Command{
-		Use: "show NAME", Short: "Show a loop's progress, and its failing keys with their errors",
+		Use: "show NAME", Short: "Show a loop's progress, its recent rounds, and its first failing keys",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeFirst(loopNames),
 	}, func(r *run) error {
 		l, err := ask(r, func(ctx context.Context) (admin.LoopDetail, error) { return r.client.Loop(ctx, r.arg(0)) })
@@ -50,8 +54,12 @@ func (a *app) showLoopCommand() *cobra.Command {
 			return err
 		}
 		return r.result(l, func() {
-			r.out.loopProgress(l.Loop)
+			r.out.loopProgress(l)
 			r.out.loopFailures(l)
+			if len(l.Rounds) > 0 {
+				r.out.line("")
+				r.out.loopRounds(l.Rounds[max(len(l.Rounds)-shownRounds, 0):]).flush()
+			}
 		})
 	})
 }
@@ -104,20 +112,28 @@ func (s *stream) loop(l admin.Loop) {
 	s.line("Loop:     %v, %v: %v", l.Name, loopPeriod(l), state)
 }
 
-func (s *stream) loopProgress(l admin.Loop) {
-	s.line("Loop:     %v, %v", l.Name, loopPeriod(l))
-	s.line("State:    %v", loopState(l))
+func (s *stream) loopProgress(l admin.LoopDetail) {
+	s.line("Loop:     %v, %v", l.Name, loopPeriod(l.Loop))
+	s.line("State:    %v", loopState(l.Loop))
 	if l.Late > 0 {
 		s.line("Late:     by %v", span(l.Late.Duration()))
 	}
 	if !l.Round.IsZero() {
-		s.line("Round:    %v; finished in %v of %v, with %v done", date(l.Round), l.PartsFinished, count(l.Parts, "part"), count(l.Done, "key"))
+		s.line("Round:    %v; finished in %v of %v, with %v done", date(l.Round), l.PartsFinished, count(l.Parts, "part"), keysDone(l.Loop))
 	}
-	s.line("Finished: %v", finishedRound(l))
+	if !l.Repeating && !l.RepeatedAt.IsZero() {
+		s.line("Repeat:   finished at %v", date(l.RepeatedAt))
+	}
+	s.line("Finished: %v", finishedRound(l.Loop))
 	if l.Scheduled && l.InRound() { // Next is then a past due time.
 		s.line("Open:     the round of %v", date(l.Next))
 	} else if !l.Next.IsZero() {
 		s.line("Next:     %v", date(l.Next))
+	}
+	if l.Waiting > 0 && l.MoreWaiting {
+		s.line("Waiting:  at least %v", count(l.Waiting, "round"))
+	} else if l.Waiting > 0 {
+		s.line("Waiting:  %v", count(l.Waiting, "round"))
 	}
 	if !l.Skipped.IsZero() {
 		s.line("Skipped:  all rounds up to %v", date(l.Skipped))
@@ -128,19 +144,33 @@ func (s *stream) loopFailures(l admin.LoopDetail) {
 	if l.Error != "" {
 		s.line("Error:    %v", l.Error)
 	}
+	if l.ListingsFailing > 0 {
+		s.line("Listing:  fails in %v of %v: %v", l.ListingsFailing, count(l.Parts, "part"), l.ListingError)
+	} else if l.ListingError != "" {
+		s.line("Listing:  put off: %v", l.ListingError)
+	}
+	if l.Requests > 0 {
+		s.line("Requests: %v to run or drop a key, which no worker has taken yet", l.Requests)
+	}
 	s.line("Failing:  %v", count(l.Failing, "key"))
 	if len(l.Failures) == 0 {
 		return
 	}
 	s.line("")
-	t := s.table("KEY ROUND ERROR")
-	for _, f := range l.Failures {
-		t.row(f.Key, date(f.Round), f.Error)
-	}
-	t.flush()
+	s.loopKeys(l.Failures).flush()
 	if more := l.Failing - len(l.Failures); more > 0 {
-		s.line("and %v more", more)
+		s.line(`and %v more; "oarlock loops failing" lists them all`, more)
 	}
+}
+
+func keysDone(l admin.Loop) safe {
+	switch {
+	case l.Keys == 0:
+		return show(count(l.Done, "key"))
+	case l.KeysEstimated:
+		return text("%v of about %v", l.Done, count(l.Keys, "key"))
+	}
+	return text("%v of %v", l.Done, count(l.Keys, "key"))
 }
 
 func finishedRound(l admin.Loop) safe {
@@ -171,6 +201,8 @@ func loopState(l admin.Loop) safe {
 	switch obstacles := loopObstacles(l); {
 	case len(obstacles) > 0:
 		return join(obstacles)
+	case l.Repeating:
+		return "repeating"
 	case l.InRound():
 		return "running"
 	}
@@ -187,6 +219,9 @@ func loopObstacles(l admin.Loop) (reasons []string) {
 	}
 	if l.Paused {
 		reasons = append(reasons, "paused")
+	}
+	if l.ListingsFailing > 0 {
+		reasons = append(reasons, "listing fails")
 	}
 	return reasons
 }

@@ -47,23 +47,37 @@ func TestLoops_Show(t *testing.T) {
 		Loop: admin.Loop{
 			Name: "invoices", Scheduled: true, Schedule: "0 2 * * *", Next: night, Round: night, Parts: 16, PartsFinished: 9, Done: 2800,
 			Finished: before, FinishedAt: before.Add(5 * time.Minute), Took: 299, Late: 90, Failing: 3,
+			Keys: 3500, KeysEstimated: true, ListingsFailing: 2,
 		},
-		Failures: []admin.LoopFailure{{Key: "acme", Round: before, Error: "declined\nagain"}},
-		Error:    "no mail",
+		Failures: []admin.LoopFailure{
+			{Key: "acme", Round: before, Error: "declined\nagain", Owed: 2, LatestRound: night, NextAttempt: night.Add(time.Hour)},
+		},
+		Error: "no mail", ListingError: "no database", Waiting: 2, Requests: 1,
+		Rounds: []admin.LoopRound{
+			{Due: before.AddDate(0, 0, -1), Ended: before, Skipped: true},
+			{Due: before, Began: before, Ended: before.Add(5 * time.Minute), Done: 3499, Failing: 1},
+		},
 	}})
 	s.Start()
 	const want = `Loop:     invoices, 0 2 * * *
-State:    running
+State:    listing fails
 Late:     by 1m30s
-Round:    2027-01-04T02:00:00Z; finished in 9 of 16 parts, with 2800 keys done
+Round:    2027-01-04T02:00:00Z; finished in 9 of 16 parts, with 2800 of about 3500 keys done
 Finished: the round of 2027-01-03T02:00:00Z, at 2027-01-03T02:05:00Z; it took 4m59s
 Open:     the round of 2027-01-04T02:00:00Z
+Waiting:  2 rounds
 Error:    no mail
+Listing:  fails in 2 of 16 parts: no database
+Requests: 1 to run or drop a key, which no worker has taken yet
 Failing:  3 keys
 
-KEY   ROUND                 ERROR
-acme  2027-01-03T02:00:00Z  "declined\nagain"
-and 2 more
+KEY   OWED  OLDEST                LATEST                NEXT                  ERROR
+acme  2     2027-01-03T02:00:00Z  2027-01-04T02:00:00Z  2027-01-04T03:00:00Z  "declined\nagain"
+and 2 more; "oarlock loops failing" lists them all
+
+ROUND                 RESULT    BEGAN                 ENDED                 TOOK  DONE  FAILING
+2027-01-02T02:00:00Z  skipped   -                     2027-01-03T02:00:00Z  -     0     0
+2027-01-03T02:00:00Z  finished  2027-01-03T02:00:00Z  2027-01-03T02:05:00Z  5m0s  3499  1
 `
 	got, _ := execute(t, s.URL, "loops", "show", "invoices")
 	if diff := cmp.Diff(want, got); diff != "" {
