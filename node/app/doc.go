@@ -52,4 +52,7 @@
 // The node finds the key in Go's crash report. Loops, tasks, Sync, entities, schedules, pools, Own and Lead
 // run under the pprof labels oarlock.kind, oarlock.name and oarlock.key, beside the labels of your context.
 // CPU profiles have these labels too. This package adds tracebacklabels=1 to GODEBUG, so stack traces show keys.
+//
+// A goroutine keeps the labels of the call that has started it, and its crash blames that key. So start the
+// goroutines that serve all keys in your set-up function.
 package app
