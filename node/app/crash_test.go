@@ -5,11 +5,15 @@ package app_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node/app"
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -77,6 +81,36 @@ func TestRun_CountsCrashes(t *testing.T) {
 			t.Errorf("after %s: got %q for a reader without permission", step.name, redacted)
 		}
 	}
+}
+
+// Health names a key for as long as the node may pause it.
+func TestCrash_WarningOutlastsThePause(t *testing.T) {
+	dir := t.TempDir()
+	report := filepath.Join(dir, "crash.txt")
+	start := func() *base.Runtime {
+		rt := &base.Runtime{Config: base.Config{Dir: dir}, Log: hclog.NewNullLogger()}
+		app.GuardAgainstCrashes(rt)
+		return rt
+	}
+	synctest.Test(t, func(t *testing.T) {
+		rt := start()
+		for range 2 {
+			if err := errors.Join(os.WriteFile(report, []byte(taskReport), 0o600), os.Chtimes(report, time.Now(), time.Now())); err != nil {
+				t.Fatal(err)
+			}
+			rt = start()
+		}
+		time.Sleep(24*time.Hour + time.Minute)
+		w := base.Work{Kind: base.WorkTask, Name: "tenants", Key: "acme"}
+		err := rt.Call(t.Context(), w, func(context.Context) error { return nil })
+		if got := rt.Failures.Warnings(); !errors.Is(err, crash.ErrPaused) || len(got) != 1 {
+			t.Errorf("after a day: got %v and the warnings %q, want a pause and its warning", err, got)
+		}
+		time.Sleep(time.Hour)
+		if got := rt.Failures.Warnings(); len(got) > 0 {
+			t.Errorf("after the pause: got the warnings %q", got)
+		}
+	})
 }
 
 // Trouble with the files is logged, and the service starts.

@@ -60,6 +60,12 @@ func TestMixed_DeadlyKey(t *testing.T) {
 			if got := s.status(1, ""); strings.Contains(got, deadlyKey) || !strings.Contains(got, "(hidden) has crashed") {
 				t.Errorf("without a token: got the status %s, want a hidden key", got)
 			}
+			if got := s.dashboard(0, adminToken); !strings.Contains(got, deadlyKey+"&#34; has crashed") {
+				t.Errorf("got the dashboard %s, want the key as the cause of a crash", got)
+			}
+			if got := s.dashboard(1, ""); strings.Contains(got, deadlyKey) || !strings.Contains(got, "(hidden) has crashed") {
+				t.Errorf("without a token: got the dashboard %s, want a hidden key", got)
+			}
 			crashes, _ := s.crashed()
 			deployed := s.deploy(repaired)
 			s.await("that the repaired release serves all keys", func() bool { return s.served(deployed) == keyCount })
@@ -200,4 +206,18 @@ func (s *supervisor) status(i int, token string) string {
 	cmd.Env = append(os.Environ(), deadlyVariable+"=//", "OARLOCK_URL=http://"+s.urls[i], "OARLOCK_TOKEN="+token)
 	out, _ := cmd.CombinedOutput() // The exit code says whether the cluster is healthy.
 	return string(out)
+}
+
+func (s *supervisor) dashboard(i int, token string) string {
+	r, _ := http.NewRequest(http.MethodGet, "http://"+s.urls[i]+"/ui/", nil)
+	if token != "" {
+		r.Header.Set("Authorization", "Bearer "+token)
+	}
+	res, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return err.Error()
+	}
+	defer res.Body.Close()
+	page, _ := io.ReadAll(res.Body) // A page that is cut short fails the caller's check.
+	return string(page)
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/upper/service"
 )
 
@@ -15,3 +16,6 @@ func Adopt(ctx context.Context, n *node.Node, ephemeral bool, server *http.Serve
 	s.server = server
 	return s
 }
+
+// GuardAgainstCrashes is what Open and Run do about the crashes of earlier processes.
+func GuardAgainstCrashes(rt *base.Runtime) { guardAgainstCrashes(rt) }

@@ -14,6 +14,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/upper/service"
 )
 
@@ -83,7 +84,7 @@ func Open(ctx context.Context, config node.Config, server *http.Server, opts *Se
 		config.Logger.Warn("a shutdown may cut requests and tasks short: raise the shutdown timeout or lower the drain timeout",
 			"timeout", b.total, "needed", b.needed())
 	}
-	guardAgainstCrashes(i.Node)
+	guardAgainstCrashes(bridge.Of(i.Node).Runtime)
 	s := newService(ctx, i, b, opts.flags.paused())
 	s.server = server
 	return s, nil

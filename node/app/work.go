@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/upper/service"
 )
 
@@ -23,7 +24,7 @@ type work struct {
 }
 
 func (w *work) run(ctx context.Context, i *service.Instance) error {
-	guardAgainstCrashes(i.Node)
+	guardAgainstCrashes(bridge.Of(i.Node).Runtime)
 	w.service = newService(ctx, i, w.budget, w.paused)
 	if b := w.budget; b.total < b.needed() {
 		w.log.Warn("a shutdown may cut requests and tasks short: raise --shutdown-timeout or lower --drain-timeout",
