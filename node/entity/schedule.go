@@ -10,6 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/base/crash"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
@@ -165,7 +166,7 @@ func (s *schedule) start(ctx context.Context, w keyspace.Wake) {
 func (s *schedule) fire(ctx context.Context, w keyspace.Wake) error {
 	for retries := 0; ; retries++ {
 		err := s.t.fire(w)
-		lasting := errors.Is(err, node.ErrBadValue) || errors.Is(err, node.ErrNoSpace)
+		lasting := errors.Is(err, node.ErrBadValue) || errors.Is(err, node.ErrNoSpace) || errors.Is(err, crash.ErrPaused)
 		final := err == nil || lasting || retries == quickRetries
 		if final || !syncx.Sleep(ctx, syncx.Jitter(retryInterval<<retries)) {
 			return err

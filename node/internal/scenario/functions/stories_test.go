@@ -20,6 +20,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/barrier"
+	"github.com/oarlock/oarlock/node/entity"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/crash"
 	"github.com/oarlock/oarlock/node/internal/bridge"
@@ -123,6 +124,30 @@ func TestLabels_StayOffTheNodesGoroutines(t *testing.T) {
 	})
 }
 
+// All goroutines of a task get the same context, because a hold retains a context for each parent until the run ends.
+func TestLabels_AddNoContextToAHold(t *testing.T) {
+	kind{run: runTask}.try(t, func(r *trial) {
+		const goroutines = 10
+		contexts := make(chan context.Context, goroutines)
+		go setWithKey(r.ctx, r.n).Run(r.ctx, func(_ context.Context, t *task.Task[int]) error { // Stops with the trial.
+			for range goroutines {
+				t.Go(func(ctx context.Context) error {
+					contexts <- t.Context(ctx)
+					return nil
+				})
+			}
+			return nil
+		})
+		retained := map[context.Context]bool{}
+		for range goroutines {
+			retained[<-contexts] = true
+		}
+		if len(retained) != 1 {
+			r.t.Errorf("got %d contexts for %d goroutines that have returned, want 1", len(retained), goroutines)
+		}
+	})
+}
+
 // A nil pointer is also an ordinary error for the functions that are no kind of work.
 func TestNilPointer_OtherFunctions(t *testing.T) {
 	var nilPointer error = (*fs.PathError)(nil)
@@ -215,6 +240,56 @@ func TestLoop_CrashedBatchRunsKeyByKey(t *testing.T) {
 		slices.Sort(got)
 		if want := []string{"ab", "c", "d", "ef"}; !slices.Equal(got, want) {
 			r.t.Errorf("got the batches %q, want %q", got, want)
+		}
+	})
+}
+
+// A paused alarm gives up its place among the running alarms at once.
+func TestPause_DelaysNoOtherAlarm(t *testing.T) {
+	kind{run: runAlarm}.try(t, func(r *trial) {
+		suspect(r.n, 2, base.Work{Kind: base.WorkAlarm, Name: workName}, workKey)
+		const period = 100 * time.Millisecond
+		var calls atomic.Int32
+		k := must(entity.Open[int](r.ctx, r.n, workName, &entity.Options{MaxAlarms: 1}))
+		k.OnAlarm(func(_ context.Context, e *account) error {
+			calls.Add(1)
+			e.SetAlarm(time.Now().Add(period))
+			return nil
+		})
+		start := entity.Define(k, "start", func(_ context.Context, e *account, _ int) (int, error) {
+			e.SetAlarm(time.Now())
+			return 0, nil
+		})
+		go k.Serve(r.ctx) // Stops with the trial.
+		must(start.Call(r.ctx, "healthy", 0))
+		must(start.Call(r.ctx, workKey, 0))
+		for second := range 10 {
+			time.Sleep(time.Second)
+			if got := calls.Swap(0); got < 5 {
+				r.t.Errorf("in second %d: got %d alarms of the healthy key, want one every %v", second, got, period)
+			}
+		}
+	})
+}
+
+// The warning of a hang also counts the other functions of that name that hang or fail.
+func TestHang_HidesNoOtherFailure(t *testing.T) {
+	kind{run: runOnce}.try(t, func(r *trial) {
+		release := make(chan struct{})
+		defer close(release)
+		for _, job := range []string{workName + "-1", workName + "-2", workName + "-3"} {
+			go r.n.ShardAt(1).RunOnce(r.ctx, job, nil, func(context.Context, *node.Run) ([]byte, error) { // Stops with the trial.
+				r.calls.Add(1)
+				<-release
+				return nil, nil
+			})
+		}
+		r.await("three calls", func() bool { return r.calls.Load() == 3 })
+		r.cancel()
+		time.Sleep(2 * r.n.DrainTimeout())
+		const want = `the function of RunOnce "billing-1" hangs past its deadline or cancellation, and 2 more hang or keep failing`
+		if got := r.health(); !strings.Contains(got, want) {
+			r.t.Errorf("got the health %q, want %q", got, want)
 		}
 	})
 }
