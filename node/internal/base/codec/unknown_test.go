@@ -337,3 +337,15 @@ func TestKeepUnknown_ZeroArray(t *testing.T) {
 	wantRewrite(t, "stays zero", zero+"}", func(r *route) { r.Name = "a" }, zero+`,"Name":"a"}`)
 	wantRewrite(t, "nothing to keep", `{"Ends":[{"N":1},{"N":0}],"y":1}`, func(r *route) { r.Ends[0].N = 0 }, `{"y":1}`)
 }
+
+// A struct with defaults stays zero under omitzero while it keeps its unknown fields.
+func TestKeepUnknown_ZeroWithDefaults(t *testing.T) {
+	type account struct {
+		N    int
+		Plan plan `json:",omitzero"`
+	}
+	const zero = `"Plan":{"Price":0,"Seats":0,"x":1}`
+	wantRewrite(t, "becomes zero", `{"Plan":{"Price":5,"Seats":2,"x":1}}`, func(a *account) { a.Plan = plan{} }, `{"N":0,`+zero+`}`)
+	wantRewrite(t, "stays zero", `{`+zero+`}`, func(a *account) { a.N++ }, `{"N":1,`+zero+`}`)
+	wantRewrite(t, "nothing to keep", `{"Plan":{"Price":5},"y":1}`, func(a *account) { a.Plan = plan{} }, `{"N":0,"y":1}`)
+}
