@@ -19,6 +19,7 @@ func TestClient_PrintsNoCredential(t *testing.T) {
 		for _, url := range []string{
 			"http://app.test", "http://u:hunter2@app.test", "http://app.test/#token=hunter2", "http://app.test/?key=hunter2",
 			"u:hunter2@app.test", "http://u:hunter2/#%@app.test", "http://hunter2@down.app.test",
+			"http://app.test\rSECRET=hunter2", "http://u:hunter2\r@app.test", "\nSECRET=hunter2",
 		} {
 			client := admin.Client{URL: url, Token: "hunter2", HTTP: web}
 			_, err := client.Status(t.Context())

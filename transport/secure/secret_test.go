@@ -47,6 +47,19 @@ func TestReadSecret(t *testing.T) {
 	}
 }
 
+// No error prints what follows a control character in a path, which may be the rest of an environment file.
+func TestRead_ControlCharacterInPath(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "file\rPASSWORD=hunter2")
+	_, secretErr := ReadSecret(path)
+	_, authoritiesErr := ReadAuthorities(path)
+	_, pairErr := ReadKeyPair(path, path)
+	for _, err := range []error{secretErr, authoritiesErr, pairErr} {
+		if err == nil || strings.Contains(err.Error(), "hunter2") || !strings.Contains(err.Error(), "control character") {
+			t.Errorf("got %q, want an error that names the control character, and not the rest", err)
+		}
+	}
+}
+
 // The derivation is part of the wire format. The expected key was computed with another
 // implementation of RFC 5869.
 func TestDeriveAuthority_IsStable(t *testing.T) {

@@ -3,6 +3,7 @@ package printable
 import (
 	"regexp"
 	"strings"
+	"unicode"
 )
 
 // Hidden stands in for a credential.
@@ -13,6 +14,9 @@ const Hidden = "xxxxx"
 func URL(address string) string {
 	scheme := regexp.MustCompile(`^\w+://`).FindString(address)
 	rest := address[len(scheme):]
+	if strings.ContainsFunc(rest, unicode.IsControl) { // The later lines of an environment file may follow.
+		return scheme + "(hidden, because it has a control character)"
+	}
 	at, tail := strings.LastIndex(rest, "@"), strings.IndexAny(rest, "?#")
 	if tail >= 0 && tail < at { // Either side of the @ may be the credential.
 		return scheme + Hidden
