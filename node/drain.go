@@ -29,8 +29,8 @@ type Move struct {
 // empty plan means that every replica is where it should be, except for those on nodes that have
 // been absent for less than [Config.ReplaceAfter].
 //
-// After the system shard changes owner, Plan blocks for some seconds, unless the new owner reaches all
-// nodes that have or may get replicas. It can fail with [ErrNoQuorum] or [ErrClosed].
+// After the system shard changes owner, Plan blocks for some seconds, unless no shard lacks replicas and the
+// new owner reaches all nodes that have or may get replicas. It can fail with [ErrNoQuorum] or [ErrClosed].
 // A rollout that discards disks must wait for [Node.CheckStartup], and not only for an empty plan.
 func (n *Node) Plan(ctx context.Context) ([]Move, error) { return n.plan(ctx, planner.Early) }
 

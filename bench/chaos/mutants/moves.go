@@ -14,6 +14,11 @@ func moveMutants() []mutant {
 		from: "isNew && patience == Informed",
 		to:   "false",
 	}, {
+		name: "lone-copy-trusts-a-new-planner", pkg: "node/internal/cluster/planner",
+		testPkg: placement, run: "TestNewPlanner_WaitsBesideALoneCopy", check: "want moves to the new nodes",
+		from: "len(s.Nodes) < in.Replicas",
+		to:   "false",
+	}, {
 		name: "refused-compaction-is-not-repeated", pkg: host + "/replica", testPkg: host + "/replica", run: "TestTail_RefusedCompactions", check: "want at most 52",
 		from: "t.isCut = t.isCut || outgrown",
 		to:   "t.isCut = outgrown",

@@ -3,7 +3,9 @@
 package placement_test
 
 import (
+	"context"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -105,6 +107,28 @@ func TestNewPlanner_WaitsForAMissingNode(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A script starts the node with the only copies, as after a restore, and then further nodes. An empty plan before
+// those nodes have joined would let the script discard the only copies.
+func TestNewPlanner_WaitsBesideALoneCopy(t *testing.T) {
+	runFleet(t, fleetOptions{nodes: 3, ephemeral: true}, func(t *testing.T, f *fleet) {
+		f.stop(0, 1)
+		f.Kill(2)
+		f.Restart(2)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var planning sync.WaitGroup
+		defer planning.Wait()
+		planning.Go(func() { // Stops with ctx.
+			if moves, err := f.Node(2).Plan(ctx); err != nil || len(moves) == 0 {
+				t.Errorf("got the plan %v, %v, want moves to the new nodes", moves, err)
+			}
+		})
+		time.Sleep(4 * time.Second)
+		f.Add(nil)
+		f.Add(nil)
+	})
 }
 
 // A node with an empty disk passes its startup probe only on the word of an informed planner, because the
