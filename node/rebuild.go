@@ -42,7 +42,7 @@ func openOrRebuild(ctx context.Context, c Config) (*Node, error) {
 	}
 	refusal := rebuild(ctx, c, err)
 	if refusal == nil || errors.Is(err, errStoredFinding) {
-		n, err = openAs(ctx, c, opening{refusal: refusal})
+		n, err = openAs(ctx, c, opening{refusal: refusal, refusedAt: time.Now()})
 	}
 	switch {
 	case refusal == nil:
@@ -52,6 +52,15 @@ func openOrRebuild(ctx context.Context, c Config) (*Node, error) {
 		err = errors.Join(adviseOnDamage(err, refusal), ctx.Err())
 	}
 	return n, err
+}
+
+// recentRefusal returns the refusal only in the node's first minute. If the node fails later, its supervisor must
+// let it ask again, because a person may have deleted the old files or added nodes in the meantime.
+func (o opening) recentRefusal() error {
+	if time.Since(o.refusedAt) > time.Minute {
+		return nil
+	}
+	return o.refusal
 }
 
 // adviseOnDamage adds the remedy to an error if the cause is damage. refusal is why this start has not

@@ -5,6 +5,7 @@ package damage_test
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -16,6 +17,7 @@ import (
 	raftvfs "github.com/lni/vfs"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
@@ -68,6 +70,72 @@ func TestRebuild_Expelled(t *testing.T) {
 		s.wantRefusal(2, "was removed", false)
 		s.must(cut.apply(s.files(1, "node.json")[0], 0.5))
 		s.wantRefusal(1, "was removed", false)
+	})
+}
+
+// The reason for a refusal may go away while the node runs. A supervisor must then restart the node after a failure.
+func TestRebuild_AfterOldRefusal(t *testing.T) {
+	runSite(t, noScrubs, func(t *testing.T, s *site) {
+		id := s.Node(2).ID()
+		s.PinOwner(1, 0)
+		s.coldTable()
+		s.rot(2, flipped, coldValue(25))
+		s.wantBlamed()
+		s.Close(2)
+		earlier := filepath.Join(s.dir(2), "aside-"+s.Node(0).ID())
+		s.must(os.Mkdir(earlier, 0o700))
+		s.Restart(2)
+		s.wantProblem(0, "it has done so before")
+		s.must(os.Remove(earlier))
+		time.Sleep(2 * time.Minute)
+
+		s.MayFail(2)
+		s.needColdValue(25)
+		harness.WantErr(t, "the node", s.Node(2).Err(), base.ErrMayRebuild)
+		s.Kill(2)
+		s.Restart(2)
+		if s.Node(2).ID() == id {
+			t.Errorf("got the old ID %s, want a rebuild", id)
+		}
+	})
+}
+
+// A node that fails right after a lasting refusal makes its supervisor give up.
+func TestRebuild_FailsAfterRefusal(t *testing.T) {
+	runSite(t, nil, func(t *testing.T, s *site) {
+		s.Close(2)
+		s.must(os.RemoveAll(s.files(2, "raft")[0]))
+		s.must(os.Mkdir(filepath.Join(s.dir(2), "aside-"+s.Node(0).ID()), 0o700))
+		s.supervise(2)
+		time.Sleep(time.Second)
+		if err := s.Node(2).Err(); !errors.Is(err, node.ErrDirUnusable) || errors.Is(err, base.ErrMayRebuild) {
+			t.Errorf("got %v, want damage that no restart cures", err)
+		}
+		s.Kill(2)
+	})
+}
+
+// If a second node is lost before the rebuilt node has its replicas, the old files restore the quorum.
+func TestRebuild_Undo(t *testing.T) {
+	runSite(t, defaultWait, func(t *testing.T, s *site) {
+		id := s.Node(2).ID()
+		damages()["FlippedBit"](s)
+		s.wantBlamed()
+		s.Close(2)
+		s.Restart(2)
+		s.write(3)
+		s.Kill(1)
+		s.Close(2)
+		former := filepath.Join(t.TempDir(), "former")
+		s.must(os.Rename(s.files(2, "aside-*")[0], former))
+		s.restoreCopy(2, former)
+		s.Restart(2)
+		defer s.Kill(2) // nodetest would read the damage.
+		s.write(3)
+		s.wantWrites(0)
+		if got := s.Node(2).ID(); got != id {
+			t.Errorf("got the ID %s, want %s", got, id)
+		}
 	})
 }
 

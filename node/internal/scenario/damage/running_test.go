@@ -130,17 +130,35 @@ func TestDamagedTable_CatchUp(t *testing.T) {
 	}
 }
 
-// load writes so many MiB through node 0. It calls stuck after each write that has failed.
-func (s *site) load(mib int, stuck func(error)) {
-	random, value := rand.NewChaCha8([32]byte{1}), make([]byte, 256<<10)
+// load writes so many MiB through node 0, and returns the last value of each key. It calls stuck after each write
+// that has failed.
+func (s *site) load(mib int, stuck func(error)) map[string][]byte {
+	random, acked := rand.NewChaCha8([32]byte{1}), map[string][]byte{}
 	for k := 0; k < 4*mib; {
+		key, value := fmt.Sprint("load", k%20), make([]byte, 256<<10)
 		random.Read(value)
-		if _, err := s.Node(0).ShardAt(1).Put(harness.Within(s.t, 20*time.Second), fmt.Sprint("load", k%20), value, nil); err != nil {
+		if _, err := s.Node(0).ShardAt(1).Put(harness.Within(s.t, 20*time.Second), key, value, nil); err != nil {
 			stuck(fmt.Errorf("after %d MiB: %w", k/4, err))
 			continue
 		}
+		acked[key] = value
 		k++
 	}
+	return acked
+}
+
+// wantLoad checks the result of load, and the records of coldTable.
+func (s *site) wantLoad(acked map[string][]byte) {
+	s.t.Helper()
+	for k := range 50 {
+		acked[fmt.Sprint("cold", k)] = coldValue(k)
+	}
+	for key, want := range acked {
+		if r, err := s.Node(0).ShardAt(1).Get(s.t.Context(), key); err != nil || !bytes.Equal(r.Value, want) {
+			s.t.Errorf("get %s: got %d bytes and %v, want the acknowledged value", key, len(r.Value), err)
+		}
+	}
+	s.wantWrites(0)
 }
 
 // With a hidden bit on each of two nodes, compactions meet the damage. Writes succeed, or wait for the restart
@@ -154,7 +172,7 @@ func TestDamagedTable_Compaction(t *testing.T) {
 		s.rot(1, flipped, coldValue(10))
 		s.rot(2, flipped, coldValue(40))
 		restarted := false
-		s.load(mib, func(err error) {
+		acked := s.load(mib, func(err error) {
 			t.Log(err)
 			if restarted {
 				t.Fatal("the writes have stopped again")
@@ -167,10 +185,17 @@ func TestDamagedTable_Compaction(t *testing.T) {
 		s.must(s.Node(1).Err())
 		s.must(s.Node(2).Err())
 		s.wantProblem(0, "node node-1: its database is damaged")
-		s.wantWrites(0)
+		s.wantLoad(acked)
 		s.Kill(1) // nodetest would read the damage.
 		s.Kill(2)
 	})
+}
+
+// needColdValue makes every replica read a value of coldTable in order to apply an entry.
+func (s *site) needColdValue(k int) {
+	_, err := s.Node(0).ShardAt(1).Txn(s.t.Context(), node.Txn{If: []node.Cond{node.ValueIs(fmt.Sprint("cold", k), []byte("other"))}})
+	s.must(err)
+	time.Sleep(time.Second)
 }
 
 // A read that applying needs fails the node, with an error that names the damage and has no stack trace.
@@ -180,10 +205,8 @@ func TestDamagedTable_Apply(t *testing.T) {
 		s.coldTable()
 		s.MayFail(2)
 		s.rot(2, flipped, coldValue(25))
-		_, err := s.Node(0).ShardAt(1).Txn(t.Context(), node.Txn{If: []node.Cond{node.ValueIs("cold25", []byte("other"))}})
-		s.must(err)
-		time.Sleep(time.Second)
-		err = s.Node(2).Err()
+		s.needColdValue(25)
+		err := s.Node(2).Err()
 		harness.WantErr(t, "the node", err, node.ErrDirUnusable)
 		if text := fmt.Sprint(err); strings.Contains(text, "\n") || !strings.Contains(text, "checksum") {
 			t.Errorf("got %q, want one line about a checksum", text)
@@ -193,6 +216,7 @@ func TestDamagedTable_Apply(t *testing.T) {
 }
 
 // A node that takes no more entries leaves its shard to the others, although only this node works on the shard.
+// Health has asked for a restart long before.
 func TestDamagedTable_Exhausted(t *testing.T) {
 	mib := harness.Scale(0, 512)
 	if mib == 0 {
@@ -203,11 +227,24 @@ func TestDamagedTable_Exhausted(t *testing.T) {
 		defer s.preferOwner(2)()
 		defer s.Kill(2) // nodetest would read the damage.
 		s.rot(2, flipped, coldValue(40))
-		s.load(mib, func(err error) { t.Fatal(err) })
-		s.log.Want(t, "takes no more writes")
+		const step = 8 // MiB
+		var acked map[string][]byte
+		var untilAsked, untilStalled int
+		for range mib / step {
+			if !strings.Contains(fmt.Sprint(health(t, s.Node(0)).Problems), "restart the node") {
+				untilAsked += step
+			}
+			if s.log.Count("takes no more writes") == 0 {
+				untilStalled += step
+			}
+			acked = s.load(step, func(err error) { t.Fatal(err) })
+		}
+		t.Logf("Health asked for a restart after %d MiB of values, and the node stalled after %d MiB", untilAsked, untilStalled)
+		if untilStalled-untilAsked < 200 || untilStalled == mib {
+			t.Errorf("want a stall, and at least 200 MiB of values between the request and the stall")
+		}
 		s.must(s.Node(2).Err())
-		s.wantProblem(0, "restart the node")
-		s.wantWrites(0)
+		s.wantLoad(acked)
 	})
 }
 
