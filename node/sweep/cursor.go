@@ -13,6 +13,10 @@ type cursor struct {
 	after string // the listing continues after this key
 	done  int    // the keys that have succeeded in the round since the pass began
 	steps []step // the passed keys, from the first for which the stored cursor may have to wait
+
+	// served has the keys with entries that have had the round during the listing. The listing may still reach such a key,
+	// after a crash or a change of Pool, and must neither call nor count it again. It is nil after the listing.
+	served map[string]bool
 }
 
 // A step is a key that the listing has passed.
@@ -45,9 +49,13 @@ func (c *cursor) trim() {
 }
 
 func (c *cursor) noteSuccess(d *debtor) {
-	if d.serving.round == c.round && d.serving.redo == "" {
-		d.servedIn = c.round
-		c.done++
+	if d.serving.round != c.round || d.serving.redo != "" {
+		return
+	}
+	d.servedIn = c.round
+	c.done++
+	if d.needsEntries && c.served != nil {
+		c.served[d.key] = true
 	}
 }
 

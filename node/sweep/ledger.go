@@ -116,7 +116,7 @@ func (l *ledger) beginPass(round int64) {
 	for _, s := range l.cursor.steps { // The new cursor cannot wait for these keys.
 		l.record(s.debtor)
 	}
-	l.cursor = cursor{round: round}
+	l.cursor = cursor{round: round, served: map[string]bool{}}
 }
 
 // start takes the next listed key, which owes nothing so far, and whose call has begun.

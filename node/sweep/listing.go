@@ -124,7 +124,7 @@ func (r *run) mustPost(key string) bool {
 
 // isNew reports whether a listed key may begin a call at once.
 func (r *run) isNew(key string) bool {
-	return r.ledger.debtors[key] == nil && (r.worker.Page == nil || !r.mustPost(key))
+	return r.ledger.debtors[key] == nil && !r.ledger.cursor.served[key] && (r.worker.Page == nil || !r.mustPost(key))
 }
 
 // passKeys passes the next listed keys that cannot begin a call, and notes that they owe the round.
@@ -132,14 +132,17 @@ func (r *run) passKeys(now time.Time) {
 	l := &r.listing
 	for ; len(l.page) > 0 && !r.isNew(l.page[0]); l.page = l.page[1:] {
 		key := l.page[0]
-		if d := r.ledger.debtors[key]; d != nil {
+		switch d := r.ledger.debtors[key]; {
+		case r.ledger.cursor.served[key]:
+			r.ledger.cursor.after = key
+		case d != nil:
 			r.ledger.pass(d, r.pos.Listed, now)
-			continue
+		default:
+			r.posts = append(r.posts, &looppb.Entry{Key: []byte(key), Round: r.pos.Round})
+			r.ledger.cursor.after = key
+			r.noteMisplaced()
+			r.pos.noteWork()
 		}
-		r.posts = append(r.posts, &looppb.Entry{Key: []byte(key), Round: r.pos.Round})
-		r.ledger.cursor.after = key
-		r.noteMisplaced()
-		r.pos.noteWork()
 	}
 	r.pos.noteChange()
 }
@@ -152,6 +155,7 @@ func (r *run) noteMisplaced() {
 }
 
 func (r *run) endListing() {
+	r.ledger.cursor.served = nil
 	r.pos.Listed = r.pos.Round
 	r.noteListing(result{}) // A skip also ends a listing that fails.
 	r.listing.page = nil    // It may refer to all keys of the part.
