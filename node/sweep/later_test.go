@@ -113,3 +113,24 @@ func TestBatch_Outage(t *testing.T) {
 		})
 	}
 }
+
+// A key that never becomes ready holds back the other keys of its batch only until they are failing.
+func TestLater_OneKeyOfBatch(t *testing.T) {
+	for title, l := range map[string]sweep.Loop{"Schedule": nightly(), "Every": {Every: night}} {
+		s := setting{Loop: l, nodes: 1, shards: 1, customers: 100}
+		s.Batch = 100
+		s.fault = func(_ context.Context, _ int, key string) error {
+			if key == customer(70) {
+				return sweep.Later(2*time.Second, nil)
+			}
+			return nil
+		}
+		t.Run(title, func(t *testing.T) {
+			withFleet(t, s, func(t *testing.T, f *fleet) {
+				f.awaitServed(3*night, isCustomer(70))
+				time.Sleep(3 * time.Second)
+				f.wantFailing(1)
+			})
+		})
+	}
+}
