@@ -13,6 +13,7 @@ import (
 	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/internal/upper/loops"
+	"github.com/oarlock/oarlock/node/nodetest"
 	"github.com/oarlock/oarlock/node/sweep"
 )
 
@@ -43,6 +44,36 @@ func TestFinished_WaitsForOutage(t *testing.T) {
 			})
 		})
 	}
+}
+
+// An operator pauses a monthly loop during an outage, for two days. The round still waits for its keys afterwards.
+func TestFinished_WaitsAfterPause(t *testing.T) {
+	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
+		mails := &account{t: t}
+		repaired := inJanuary(3, 9, 1)
+		l := mails.loop("0 2 1 * *")
+		l.Do = func(context.Context, sweep.Part, string) error {
+			if time.Now().Before(repaired) {
+				return errRefused
+			}
+			return nil
+		}
+		l.Finished = func(_ context.Context, s sweep.Status) error {
+			if s.Done != 1 || s.Failing != 0 {
+				t.Errorf("got %+v, want no call before the key has recovered", s)
+			}
+			mails.bill(s.Round)
+			return nil
+		}
+		deployAt(t, c, inJanuary(1, 1, 0), l.Run)
+		deployAt(t, c, inJanuary(1, 2, 0), l.Run)
+		time.Sleep(30 * time.Second)
+		harness.WantErr(t, "Pause", sweep.Pause(t.Context(), c.Node(0), l.Name), nil)
+		deployAt(t, c, repaired.Add(-20*time.Second), l.Run)
+		harness.WantErr(t, "Resume", sweep.Resume(t.Context(), c.Node(0), l.Name), nil)
+		time.Sleep(40 * time.Second)
+		mails.want("Jan 1 02:00")
+	})
 }
 
 // Bad keys at the end of the list are reported, and are no outage.
