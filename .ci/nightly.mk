@@ -22,7 +22,7 @@ kinds := \
 	lab lab-mixed $(LASTING:%=lasting-%) \
 	virtual virtual-lasting virtual-work virtual-asleep virtual-rest mutants replay \
 	sick-work sick-crashes sick-crashes-rest sick-disks sick-rest $(scenarios:%=scenario-%) \
-	$(seed_digits:%=scenario-moves-%) scenario-own-0 scenario-own-1 \
+	$(seed_digits:%=scenario-moves-%) scenario-own-0 scenario-own-1 scenario-damage \
 	model-walks model-rest cron-stories deep-programs deep-public deep-log deep-rest \
 	$(quarters:%=race-%) race-rest fuzz newest newest-quick stranger modules soak \
 	deploying kubernetes kubernetes-rest etcd proxy browser benchmarks
@@ -127,6 +127,10 @@ $(seed_digits:%=scenario-moves-%): scenario-moves-%:
 scenario-own-0 scenario-own-1:
 	$(deep) node/internal/scenario/process -run ^TestProcesses_Own
 
+# The tag adds the rebuilds of real processes.
+scenario-damage:
+	$(deep) node/internal/scenario/damage -tags integration,nightly
+
 model-walks:
 	$(deep) node/internal/shard/owner -run ^TestModel_Walks
 
@@ -137,7 +141,7 @@ cron-stories:
 	$(deep) node/cron -run '$(story_tests)'
 
 # These packages and tests have kinds of their own.
-covered := bench/chaos node/nodetest/replay $(addprefix node/internal/,compat raft/raftlog shard/owner scenario/sick $(scenarios:%=scenario/%))
+covered := bench/chaos node/nodetest/replay $(addprefix node/internal/,compat raft/raftlog shard/owner scenario/sick scenario/damage $(scenarios:%=scenario/%))
 module_tests := ^Test(Beside|Embedding_Replacements)
 proxy_tests  := ^TestRolloutBehindHAProxy
 story_tests  := ^TestTimeline_Stories
