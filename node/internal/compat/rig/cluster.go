@@ -2,6 +2,7 @@ package rig
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -69,6 +70,13 @@ func (c *Cluster) Addr(i int) string { return c.addrs[i] }
 // Start starts node i, which must be down. It does not wait until the node is ready.
 func (c *Cluster) Start(i int, binary string, config Config) {
 	c.t.Helper()
+	if err := c.TryStart(i, binary, config); err != nil {
+		c.t.Fatalf("start node %d: %v", i, err)
+	}
+}
+
+// TryStart is like Start, but returns the error. The process of a node that fails to open runs until Kill.
+func (c *Cluster) TryStart(i int, binary string, config Config) error {
 	c.addrs[i] = ""
 	all := Config{
 		"Name": fmt.Sprint("node-", i), "Dir": c.Dir(i), "Bind": "127.0.0.1:0",
@@ -79,10 +87,15 @@ func (c *Cluster) Start(i int, binary string, config Config) {
 	maps.Copy(all, config)
 	p, err := startProcess(binary, c.Dir(i)+".log")
 	if err != nil {
-		c.t.Fatalf("start node %d: %v", i, err)
+		return err
 	}
 	c.procs[i].Store(p)
-	c.addrs[i] = c.Must(i, protocol.Request{Op: "open", Config: marshal(c.t, all)}).Value
+	r := c.Do(i, protocol.Request{Op: "open", Config: marshal(c.t, all)})
+	if r.Kind != "" {
+		return errors.New(r.Err)
+	}
+	c.addrs[i] = r.Value
+	return nil
 }
 
 // Stop shuts node i down gracefully and ends its process.
