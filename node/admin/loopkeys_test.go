@@ -112,6 +112,10 @@ func TestLoopKeys_State(t *testing.T) {
 			}
 		}
 		s.wantLoopPage("2 rounds since 2000-01-01", listed[0].NextAttempt.Format(time.DateTime))
+		time.Sleep(time.Until(first.Add(122 * time.Second))) // The backoff now lasts beyond the next round.
+		if got := must(s.Loop(ctx, "invoices")); !got.Failures[0].NextAttempt.Equal(first.Add(3 * time.Minute)) {
+			t.Errorf("got %+v, want the next attempt at the next round", got.Failures[0])
+		}
 
 		stop()
 		time.Sleep(5 * time.Second)

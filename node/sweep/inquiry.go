@@ -79,7 +79,11 @@ func (r *run) describe(d *debtor) *looppb.Debtor {
 	if t := d.trouble; t != nil {
 		out.Error = []byte(t.err)
 		out.PutOff = t.notBefore.After(next)
-		next = latest(next, earliest(t.retryAt, r.ledger.queue.hurriedAt(d)))
+		retryAt := t.retryAt
+		if r.ledger.queue.backsOff(d) {
+			retryAt = earliest(retryAt, r.backoffsEnd(next))
+		}
+		next = latest(next, retryAt)
 	}
 	if !d.isRunning && !r.isSuspended() {
 		out.NextAttempt = next.UnixNano()
@@ -87,17 +91,22 @@ func (r *run) describe(d *debtor) *looppb.Debtor {
 	return out
 }
 
+// backoffsEnd returns when all backoffs are expected to end, or zero. The next round ends them, but nobody knows when a
+// round begins that is overdue.
+func (r *run) backoffsEnd(now time.Time) time.Time {
+	nextRound := r.rounds.next().Add(firstRetry)
+	if r.rounds.keepsDebts() {
+		nextRound = loops.Time(r.control.Following)
+	}
+	if nextRound.Before(now) {
+		return r.ledger.queue.hurryAt
+	}
+	return earliest(nextRound, r.ledger.queue.hurryAt)
+}
+
 // backsOff reports whether a key waits for the end of a backoff, and not for the time of Later.
 func (q *queue) backsOff(d *debtor) bool {
 	return d.slot.retry != nil && d.slot.retry.heap == &q.backoffs
-}
-
-// hurriedAt returns when hurry ends the backoff of a key, or zero.
-func (q *queue) hurriedAt(d *debtor) time.Time {
-	if q.backsOff(d) {
-		return q.hurryAt
-	}
-	return time.Time{}
 }
 
 // endBackoff is like hurry for one key.
