@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -99,4 +100,21 @@ func (h *Health) shortageWarnings() []string {
 		advice = "more are being added"
 	}
 	return []string{fmt.Sprintf("%s have fewer than %d replicas: %s", h.describeShards(short), h.Replicas, advice)}
+}
+
+// markGivenUp sets MemberHealth.GivenUp. It reads the shard map only while a node with replicas is down.
+func (n *Node) markGivenUp(ctx context.Context, cl *cluster, h *Health) {
+	isMissed := func(m MemberHealth) bool { return !m.Up && m.Replicas > 0 }
+	if h.Verdict == VerdictUnavailable || !slices.ContainsFunc(h.Members, isMissed) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, n.rt.AttemptTimeout())
+	defer cancel()
+	shardMap, err := cl.ReadMap(ctx)
+	if err != nil { // The health is useful without this detail.
+		return
+	}
+	for i, m := range h.Members {
+		h.Members[i].GivenUp = isMissed(m) && shardMap.Away[m.ID] && !shardMap.WaitingFor[m.ID]
+	}
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/cluster/planner"
 )
@@ -26,7 +28,7 @@ const (
 	startupGossipDelay = 15 * time.Second
 )
 
-// CheckStartup returns nil once the next node of a rollout may be restarted, and otherwise the
+// CheckStartup returns nil once this node lets a rollout restart the next node, and otherwise the
 // reason. It is the /startupz probe of [Node.Handler], and blocks for up to 10 s.
 func (n *Node) CheckStartup(ctx context.Context) error {
 	ctx, end, err := callctx.Begin(ctx, n.rt, false)
@@ -36,20 +38,58 @@ func (n *Node) CheckStartup(ctx context.Context) error {
 	defer end()
 	ctx, cancel := context.WithTimeout(ctx, startupProbeTimeout)
 	defer cancel()
+	if err := n.checkJoined(ctx); err != nil {
+		n.net.fitness.Work.NoteUnready()
+		return err
+	}
+	return n.net.fitness.Work.CheckGate(ctx, work.Startup)
+}
+
+// answerStartup answers bridge.StartupTopic. The check outlives a slow answer, because a node with many
+// shards might otherwise never complete it.
+func (n *Node) answerStartup(ctx context.Context, _ string, _ []byte) ([]byte, error) {
+	checked := make(chan bridge.Startup, 1)
+	n.start(func(ctx context.Context) { checked <- n.previewStartup(ctx) })
+	select {
+	case s := <-checked:
+		return json.Marshal(s)
+	case <-time.After(bridge.StartupPatience):
+		return json.Marshal(bridge.Startup{Reason: "it has not confirmed yet that it has caught up"})
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+// previewStartup is CheckStartup for an onlooker, such as a dashboard, whose question must pass no probe.
+func (n *Node) previewStartup(ctx context.Context) bridge.Startup {
+	ctx, cancel := context.WithTimeout(ctx, startupProbeTimeout)
+	defer cancel()
+	// Each question would otherwise make every node call every shard. The asker learns of later faults from
+	// Health and Plan.
+	if !n.hasJoined.Load() {
+		if err := n.checkJoined(ctx); err != nil {
+			return bridge.Startup{Reason: err.Error()}
+		}
+		n.hasJoined.Store(true)
+	}
+	if err := n.net.fitness.Work.PreviewGate(ctx); err != nil {
+		return bridge.Startup{Reason: err.Error(), AwaitsWork: true}
+	}
+	return bridge.Startup{}
+}
+
+// checkJoined is the part of CheckStartup that does not depend on the user's work.
+func (n *Node) checkJoined(ctx context.Context) (err error) {
 	preserved := n.preservedShards(ctx)
 	if n.peers.Age() < startupOwnersPeriod && len(preserved) == 0 {
 		err = n.awaitAllShards(ctx)
 	} else {
 		err = n.reachesAnyOwner(ctx)
 	}
-	if err == nil {
-		err = n.checkReplicated(ctx, preserved)
-	}
 	if err != nil {
-		n.net.fitness.Work.NoteUnready()
 		return err
 	}
-	return n.net.fitness.Work.CheckGate(ctx, work.Startup)
+	return n.checkReplicated(ctx, preserved)
 }
 
 // preservedShards returns the stopped shards that need not keep a new node from serving the other shards,

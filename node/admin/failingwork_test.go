@@ -21,6 +21,9 @@ func TestDashboard_FailingWork(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
 		c.AwaitSettled()
 		s, outage := serve(t, c.Node(0), tokens()), make(chan struct{})
+		for _, n := range c.Nodes() { // The work begins to fail after the rollout has passed each node.
+			c.Await("the node has started", harness.Throttle(func() bool { return n.CheckStartup(t.Context()) == nil }))
+		}
 		for i, n := range c.Nodes() {
 			go n.Own(t.Context(), nil, func(ctx context.Context, _ node.Ownership) error { // stops with the test
 				if i == 2 {

@@ -37,6 +37,10 @@ type Options struct {
 	// NoGraphs leaves the graphs of the last hour out of the dashboard. The handler then does not
 	// observe the node, which saves each call an allocation and two readings of the clock.
 	NoGraphs bool
+	// URL is the address at which a browser reaches this handler on this very node, such as
+	// "https://app-1.internal/admin". The other nodes' pages link to it when they stop answering. The host
+	// 0.0.0.0 or [::] stands for that of the node's address. Empty means that no page links to this node.
+	URL string
 }
 
 type handler struct {
@@ -54,6 +58,7 @@ type handler struct {
 	kindSummary cached[[]EntityKind]
 	taskSummary cached[[]TaskSet]
 	keyScans    keyScans
+	survey      cached[Readiness]
 	changes     changeLog
 	activity    *activity // nil with Options.NoGraphs
 }
@@ -62,7 +67,7 @@ type handler struct {
 // under any prefix, with or without http.StripPrefix, because only the last two segments of a path
 // select the route. So restrict access with [Options.Authorize], not by path.
 //
-// Handler panics if n is nil or a trusted origin is malformed.
+// Handler panics if n is nil, or if a trusted origin or the URL is malformed.
 func Handler(n *node.Node, o *Options) http.Handler {
 	if n == nil {
 		panic("admin.Handler: the node is nil")
@@ -71,6 +76,7 @@ func Handler(n *node.Node, o *Options) http.Handler {
 	h := &handler{node: n, authorize: o.Authorize, audit: o.Audit, origins: http.NewCrossOriginProtection(), routes: routes()}
 	h.templates = sync.OnceValue(parseTemplates)
 	h.health.maxAge, h.lockSummary.maxAge = time.Second, 10*time.Second
+	h.survey.maxAge = time.Second
 	h.loopSummary.maxAge = 10 * time.Second
 	h.poolSummary.maxAge = 10 * time.Second
 	h.taskSummary.maxAge = 10 * time.Second
@@ -80,6 +86,7 @@ func Handler(n *node.Node, o *Options) http.Handler {
 			panic(fmt.Sprintf("admin.Handler: Options.TrustedOrigins: %v", err))
 		}
 	}
+	announceURL(n, o.URL)
 	if !o.NoGraphs {
 		h.activity = &activity{}
 		// A handler has no Close, so it observes the node for as long as it is reachable.

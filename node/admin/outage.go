@@ -79,17 +79,28 @@ func seemsToHaveQuorum(s node.ShardHealth) bool {
 }
 
 func describeDown(names []string) string {
+	if len(names) == 0 {
+		return ""
+	}
+	verb := " are down."
+	if len(names) == 1 {
+		verb = " is down."
+	}
+	nodes := describeNodes(names)
+	return strings.ToUpper(nodes[:1]) + nodes[1:] + verb
+}
+
+// describeNodes names a few nodes, and counts many. There must be at least one.
+func describeNodes(names []string) string {
 	const named = 8
 	last := len(names) - 1
 	switch {
-	case len(names) == 0:
-		return ""
 	case len(names) == 1:
-		return "Node " + names[0] + " is down."
+		return "node " + names[0]
 	case len(names) > named:
-		return fmt.Sprintf("%d nodes are down.", len(names))
+		return count(len(names), "node")
 	default:
-		return "Nodes " + strings.Join(names[:last], ", ") + " and " + names[last] + " are down."
+		return "nodes " + strings.Join(names[:last], ", ") + " and " + names[last]
 	}
 }
 

@@ -65,7 +65,7 @@ type Move struct {
 	Busy  bool     `json:"busy"`
 }
 
-// Members returns the nodes of the cluster, sorted by name.
+// Members returns the nodes of the cluster, sorted by name. It includes former nodes until gossip forgets them.
 func (c *Client) Members(ctx context.Context) ([]Member, error) {
 	return getItems[Member](ctx, c, "members")
 }
@@ -100,6 +100,14 @@ func membersOf(h node.Health) []Member {
 		members = append(members, member)
 	}
 	return members
+}
+
+// currentMembers leaves out the nodes that were removed or replaced, and that need no further attention.
+func currentMembers(h node.Health) []Member {
+	h.Members = slices.DeleteFunc(slices.Clone(h.Members), func(m node.MemberHealth) bool {
+		return isDown(m) && m.Replicas == 0 && (m.Removed || hasSuccessor(h, m))
+	})
+	return membersOf(h)
 }
 
 // ownedUserShards counts a member's shards as Status.Shards does, without the system shard.

@@ -30,7 +30,9 @@ type view struct {
 	Access   Access
 	Status   *Status // nil without PermStatus
 	Outage   *outage // nil without PermStatus, too
-	Restart  restartAdvice
+	Restart  RestartAdvice
+	Repairs  []repair
+	Others   []dashboardLink
 	Query    url.Values
 	Data     any
 	Err      *Error
@@ -107,6 +109,8 @@ func (c *call) addStatus(v *view) {
 	}
 	v.Status = new(c.statusOf(h))
 	v.Outage = outageOf(h)
+	v.Repairs = repairsOf(h)
+	v.Others = c.otherDashboards(h)
 	if v.Page.advisesOnRestart() {
 		v.Restart = c.adviseOnRestart(*v.Status)
 	}

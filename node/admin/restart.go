@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -14,7 +15,7 @@ import (
 var ErrUnhealthy = errors.New("the cluster is not healthy")
 
 // CheckRestart returns nil if the next node may be stopped, and otherwise the reason. It is the rule of
-// "oarlock wait": nothing but the service's own work fails, the restarted node has caught up, and no
+// "oarlock wait": nothing but the service's own work fails, every running node is ready, and no
 // replica has to move. startup and plan are usually [Client.Startup] and [Client.Plan]. They are called
 // only as far as needed, and their errors are returned. The end of ctx counts as a reason.
 func (s Status) CheckRestart(ctx context.Context, startup func(context.Context) error, plan func(context.Context) ([]Move, error)) error {
@@ -22,7 +23,7 @@ func (s Status) CheckRestart(ctx context.Context, startup func(context.Context) 
 		return base.Mark(fmt.Errorf("the cluster is %s: %s", s.Verdict, firstProblem(s.Problems)), ErrUnhealthy)
 	}
 	if err := startup(ctx); err != nil {
-		return explainDeadline(ctx, err, "the node has not confirmed yet that it has caught up")
+		return explainDeadline(ctx, err, "the nodes have not confirmed yet that they are ready")
 	}
 	moves, err := plan(ctx)
 	if err != nil {
@@ -53,19 +54,59 @@ func (s Status) DescribeRestart(obstacle error) string {
 	return "One node may be restarted now."
 }
 
-// A restartAdvice is the sentence of Status.DescribeRestart on a page.
-type restartAdvice struct {
-	Text    string
-	Allowed bool
+// RestartAdvice says whether a node may be restarted. The dashboard and the commands status and wait show it.
+type RestartAdvice struct {
+	Readiness       // zero if the verdict is the obstacle
+	Obstacle  error // the result of [Status.CheckRestart]
+	// Caveat is empty unless a release without [Readiness.AllNodes] keeps some nodes from being checked.
+	Caveat string
+	Text   string // for people; it covers the obstacle and the caveat
 }
 
-// adviseOnRestart does not wait for a node that is catching up, because that would delay the verdict.
-func (c *call) adviseOnRestart(s Status) restartAdvice {
-	ctx, cancel := context.WithTimeout(c.ctx(), c.allow(systemPatience))
-	defer cancel()
-	obstacle := s.CheckRestart(ctx, c.node.CheckStartup, c.planWithin)
-	return restartAdvice{Text: c.disclose(s.DescribeRestart(obstacle)), Allowed: obstacle == nil}
+// Allowed reports whether any node may be restarted without a further check.
+func (a RestartAdvice) Allowed() bool { return a.Obstacle == nil && a.Caveat == "" }
+
+// AdviseOnRestart applies [Status.CheckRestart] to the whole cluster. readiness and plan are usually
+// [Client.Readiness] and [Client.Plan].
+func (s Status) AdviseOnRestart(ctx context.Context, readiness func(context.Context) (Readiness, error), plan func(context.Context) ([]Move, error)) RestartAdvice {
+	var a RestartAdvice
+	startup := func(ctx context.Context) (err error) {
+		a.Readiness, err = readiness(ctx)
+		return cmp.Or(err, a.err())
+	}
+	a.Obstacle = s.CheckRestart(ctx, startup, plan)
+	a.Text = s.DescribeRestart(a.Obstacle)
+	// This is no obstacle, because the upgrade from such a release could then never pass its first node.
+	if unchecked := s.uncheckedNodes(a.Readiness); a.Obstacle == nil && len(unchecked) > 0 {
+		a.Caveat = fmt.Sprintf("Because of an older release, %s cannot be checked from here.", describeNodes(unchecked))
+		a.Text = "Before you restart a node, run oarlock wait with the URL of the node that was restarted last. " + a.Caveat
+	}
+	return a
 }
+
+// uncheckedNodes returns the names of the running nodes for which r does not speak.
+func (s Status) uncheckedNodes(r Readiness) (names []string) {
+	for _, m := range s.Members {
+		isOmitted := !r.AllNodes && m.Up && m.Name != s.Node
+		if isOmitted || slices.Contains(r.Unchecked, m.ID) {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// adviseOnRestart does not wait for a new planner, because that would delay the verdict.
+func (c *call) adviseOnRestart(s Status) RestartAdvice {
+	const patience = readinessPatience + systemPatience
+	ctx, cancel := context.WithTimeout(c.ctx(), c.allow(patience))
+	defer cancel()
+	a := s.AdviseOnRestart(ctx, c.readiness, c.planWithin)
+	a.Text = c.disclose(a.Text)
+	return a
+}
+
+// IsUnready reports whether the page's advice waits for the node with the given UUID.
+func (v view) IsUnready(id string) bool { return slices.Contains(v.Restart.Unready, id) }
 
 func firstProblem(problems []string) string {
 	if len(problems) > 1 {

@@ -31,7 +31,7 @@ func TestStatus_CheckRestart(t *testing.T) {
 			want:   refusal + "the cluster is degraded: a (and 1 more problem).",
 		},
 		"CatchingUp":  {status: healthy, startup: errors.New("catching up"), want: refusal + "catching up."},
-		"LateStartup": {status: healthy, startup: context.Canceled, isLate: true, want: refusal + "the node has not confirmed yet that it has caught up."},
+		"LateStartup": {status: healthy, startup: context.Canceled, isLate: true, want: refusal + "the nodes have not confirmed yet that they are ready."},
 		"LatePlan":    {status: healthy, planErr: context.Canceled, isLate: true, want: refusal + "it is not known yet whether replicas have to move."},
 		"Moving": {
 			status: healthy, moves: []admin.Move{{Shard: 3, Busy: true}, {Shard: 1, Busy: true}},
@@ -63,6 +63,35 @@ func TestStatus_CheckRestart(t *testing.T) {
 	}
 }
 
+// No advice allows a restart outright while an older release keeps some running node from being checked.
+func TestStatus_AdviseOnRestart(t *testing.T) {
+	const check = "Before you restart a node, run oarlock wait with the URL of the node that was restarted last. Because of an older release, "
+	s := admin.Status{Healthy: true, FailureTolerance: 1, Node: "a", Members: []admin.Member{
+		{ID: "1", Name: "a", Up: true}, {ID: "2", Name: "b", Up: true}, {ID: "3", Name: "c", Up: true}, {ID: "4", Name: "stopped"},
+	}}
+	for name, tt := range map[string]struct {
+		readiness                 admin.Readiness
+		err                       error
+		wantText                  string
+		wantAllowed, wantObstacle bool
+	}{
+		"AllReady":  {readiness: admin.Readiness{Started: true, AllNodes: true}, wantText: "One node may be restarted now.", wantAllowed: true},
+		"OldPeer":   {readiness: admin.Readiness{Started: true, AllNodes: true, Unchecked: []string{"3"}}, wantText: check + "node c cannot be checked from here."},
+		"OldServer": {readiness: admin.Readiness{Started: true}, wantText: check + "nodes b and c cannot be checked from here."},
+		"UnreadyBesideOldPeer": {
+			readiness: admin.Readiness{Reason: "b waits", AllNodes: true, Unchecked: []string{"3"}},
+			wantText:  "Do not restart a running node now: b waits.", wantObstacle: true,
+		},
+		"NoAnswer": {err: errors.New("refused"), wantText: "Do not restart a running node now: refused.", wantObstacle: true},
+	} {
+		got := s.AdviseOnRestart(t.Context(), func(context.Context) (admin.Readiness, error) { return tt.readiness, tt.err },
+			func(context.Context) ([]admin.Move, error) { return nil, nil })
+		if got.Text != tt.wantText || got.Allowed() != tt.wantAllowed || (got.Obstacle != nil) != tt.wantObstacle {
+			t.Errorf("%s: got %+v, want %+v", name, got, tt)
+		}
+	}
+}
+
 // A healthy cluster whose replicas have to move neither allows a restart nor promises to survive a failure.
 func TestDashboard_RestartWaitsForMoves(t *testing.T) {
 	const allowed, survives, refused = "One node may be restarted now.", "survives the failure", "left to move"
@@ -70,7 +99,7 @@ func TestDashboard_RestartWaitsForMoves(t *testing.T) {
 		s := serve(t, c.Node(0), tokens())
 		c.Await("nothing is left to wait for", func() bool { return s.Startup(t.Context()) == nil && len(must(s.Plan(t.Context()))) == 0 })
 		s.wantOverview([]string{allowed, survives}, []string{"Do not restart"})
-		c.Add(nil)
+		go c.Node(2).Drain(t.Context()) // stops with the test; a new node would be named as unready instead
 		c.Await("moves are planned", func() bool { return len(must(s.Plan(t.Context()))) > 0 })
 		s.wantOverview([]string{"<h1>healthy", "Do not restart", refused}, []string{allowed, survives})
 		s.want("GET ui/nodes", "", 200, refused)

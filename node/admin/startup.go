@@ -1,29 +1,148 @@
 package admin
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
-// startup is the answer of the route of that name.
-type startup struct {
-	Started bool   `json:"started"`
-	Reason  string `json:"reason,omitempty"` // what the node is waiting for
+// readinessPatience leaves a node that is catching up the time to say so. Only a faulty node stays silent.
+const readinessPatience = bridge.StartupPatience + 500*time.Millisecond
+
+// Readiness combines [node.Node.CheckStartup] of all running nodes. A node that does not answer is not ready.
+type Readiness struct {
+	Started bool   `json:"started"`          // every node that could be checked is ready
+	Reason  string `json:"reason,omitempty"` // what the least ready node is waiting for
+	// AllNodes is false in the answer of release 0.11.0, which checks only the node that answers.
+	AllNodes bool `json:"all_nodes,omitempty"`
+	// Unready has the UUIDs of the nodes that are not ready, beginning with the least ready node.
+	Unready []string `json:"unready,omitempty"`
+	// Unchecked has the UUIDs of the nodes of release 0.11.0 that may be ready. Only their own admin API knows.
+	Unchecked []string `json:"unchecked,omitempty"`
 }
 
-// Startup returns nil if the next node of a rollout may be restarted, and otherwise says why not.
-// It can take 10 s; see [node.Node.CheckStartup].
+// Readiness asks all running nodes whether they are ready. It can take 12 s.
+func (c *Client) Readiness(ctx context.Context) (Readiness, error) {
+	return get[Readiness](ctx, c, "startup", nil)
+}
+
+// Startup returns nil if [Client.Readiness] finds no node that holds up a rollout, and otherwise says why not.
 func (c *Client) Startup(ctx context.Context) error {
-	s, err := get[startup](ctx, c, "startup", nil)
-	if err == nil && !s.Started {
-		err = errors.New(s.Reason)
-	}
-	return err
+	r, err := c.Readiness(ctx)
+	return cmp.Or(err, r.err())
 }
 
-func (c *call) startup() (startup, error) {
-	if err := c.node.CheckStartup(c.ctx()); err != nil {
-		return startup{Reason: c.disclose(err.Error())}, nil
+func (r Readiness) err() error {
+	if r.Started {
+		return nil
 	}
-	return startup{Started: true}, nil
+	return errors.New(r.Reason)
+}
+
+// startup also counts as a probe of this node, so that failing work delays no later step of the rollout.
+func (c *call) startup() (Readiness, error) {
+	r, err := c.readiness(c.ctx())
+	if err != nil {
+		return Readiness{}, err
+	}
+	if r.Started {
+		if err := c.node.CheckStartup(c.ctx()); err != nil {
+			r = readinessOf([]nodeReadiness{{c.node.ID(), c.node.Name(), stageCatchingUp, err.Error()}})
+		}
+	}
+	r.Reason = c.disclose(r.Reason)
+	return r, nil
+}
+
+// readiness returns a recent result, whose reason may have texts that the sender must not see.
+func (c *call) readiness(ctx context.Context) (Readiness, error) {
+	h, err := c.clusterHealth()
+	if err != nil {
+		return Readiness{}, err
+	}
+	// A node that is down matters only if it has replicas. A client may have stopped for good.
+	members := slices.DeleteFunc(slices.Clone(h.Members), func(m node.MemberHealth) bool { return !m.Up && m.Replicas == 0 })
+	return c.survey.get(ctx, func(ctx context.Context) (Readiness, error) {
+		ctx, cancel := context.WithTimeout(ctx, bridge.Allow(c.node, readinessPatience))
+		defer cancel()
+		return readinessOf(syncx.Map(members, func(m node.MemberHealth) nodeReadiness {
+			stage, reason := c.askStage(ctx, m.ID)
+			return nodeReadiness{m.ID, m.Label(), stage, reason}
+		})), nil
+	})
+}
+
+func (c *call) askStage(ctx context.Context, id string) (_ startupStage, reason string) {
+	var s bridge.Startup
+	answer, err := c.node.Ask(ctx, id, bridge.StartupTopic, nil)
+	isOld := errors.Is(err, node.ErrNotFound)
+	record, _ := bridge.Of(c.node).Gossip.Member(id)
+	switch {
+	case isOld && record.Waiting:
+		return stageAwaitingWork, "its readiness probe has not passed yet"
+	case isOld: // Gossip says the same of a broken release that nothing probes.
+		return stageUnchecked, ""
+	case err != nil || json.Unmarshal(answer, &s) != nil:
+		return stageSilent, "it does not answer"
+	case s.AwaitsWork:
+		return stageAwaitingWork, s.Reason
+	case s.Reason != "":
+		return stageCatchingUp, s.Reason
+	}
+	return stageReady, ""
+}
+
+// A startupStage says how ready a node is. A node at an earlier stage may be the cause of what other nodes
+// are waiting for.
+type startupStage int
+
+const (
+	stageSilent startupStage = iota
+	stageCatchingUp
+	stageAwaitingWork
+	stageUnchecked
+	stageReady
+)
+
+type nodeReadiness struct {
+	id, name string
+	stage    startupStage
+	reason   string
+}
+
+// readinessOf reorders nodes.
+func readinessOf(nodes []nodeReadiness) Readiness {
+	slices.SortStableFunc(nodes, func(a, b nodeReadiness) int { return cmp.Compare(a.stage, b.stage) })
+	r := Readiness{AllNodes: true}
+	var unready []string
+	for _, n := range nodes {
+		if n.stage == stageUnchecked {
+			r.Unchecked = append(r.Unchecked, n.id)
+		} else if n.stage != stageReady {
+			r.Unready = append(r.Unready, n.id)
+			unready = append(unready, n.name)
+		}
+	}
+	if len(unready) == 0 {
+		r.Started = true
+		return r
+	}
+	least := nodes[0]
+	r.Reason = fmt.Sprintf("node %s is not ready: %s", least.name, least.reason)
+	if len(unready) > 1 {
+		r.Reason += fmt.Sprintf(" (also not ready: %s)", describeNodes(unready[1:]))
+	}
+	// Without this way out, the advice would forbid the rollback too.
+	if least.stage == stageAwaitingWork {
+		r.Reason += fmt.Sprintf(". If this lasts, read the log of %s, and restart only that node with the previous release or a fix", least.name)
+	}
+	return r
 }

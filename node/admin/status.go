@@ -59,6 +59,7 @@ type Status struct {
 	ShardsDegraded     int `json:"shards_degraded"` // with an owner and a replica that is down or lags
 	ShardsMoving       int `json:"shards_moving"`   // with a replica that is joining or leaving
 
+	// Members leaves out the former nodes that were removed or replaced; see [Client.Members].
 	Members []Member `json:"members"`
 }
 
@@ -109,7 +110,7 @@ func (c *call) statusOf(h node.Health) Status {
 	local := c.node.Status()
 	s := Status{
 		Verdict: h.Verdict, Healthy: h.Verdict == node.VerdictHealthy, FailureTolerance: h.FailureTolerance,
-		Problems: h.Problems, Warnings: h.Warnings, Members: membersOf(h), Replicas: h.Replicas, OnlyWorkFails: h.OnlyWorkFails,
+		Problems: h.Problems, Warnings: h.Warnings, Members: currentMembers(h), Replicas: h.Replicas, OnlyWorkFails: h.OnlyWorkFails,
 		Cluster: local.Cluster, ClusterName: local.ClusterName, Node: local.Name, Format: local.FormatInUse,
 		JobsHeld: local.JobsHeld, Pending: local.Pending, Recovered: local.Recovered,
 		Failover: seconds(local.Failover.Time), FailoverCause: local.Failover.Cause,
@@ -117,8 +118,9 @@ func (c *call) statusOf(h node.Health) Status {
 	if r := local.Restored; r != nil {
 		s.Restored = &Restored{FromCluster: r.FromCluster, Time: r.Time, BackupTime: r.BackupTime}
 	}
-	_, stranded := rebuildProspects(h)
-	s.Warnings = slices.Concat(stranded, s.Warnings)
+	for _, r := range repairsOf(h) {
+		s.Warnings = append([]string{r.Summary()}, s.Warnings...)
+	}
 	if s.JobsHeld && s.Restored == nil {
 		s.Warnings = append([]string{"jobs are held after a recovery: the recovered shards run none until they are resumed"}, s.Warnings...)
 	} else if s.JobsHeld {

@@ -47,7 +47,7 @@ func (m memberRow) UserReplicas() int {
 }
 
 func memberRowsOf(h node.Health) (rows []memberRow) {
-	for _, m := range membersOf(h) {
+	for _, m := range currentMembers(h) {
 		rows = append(rows, memberRow{m, len(h.Shards) > 0 && hasReplicaOn(h.Shards[0], m.ID)})
 	}
 	return rows
@@ -68,7 +68,6 @@ type moveTable struct {
 	Moves   []Move
 	More    int // moves that are not shown
 	Unknown bool
-	Rebuild bool // some replica on a node that is down can be rebuilt
 }
 
 func (c *call) overview() (overview, error) {
@@ -149,8 +148,7 @@ func (c *call) moveTable(h node.Health, limit int) moveTable {
 	ctx, cancel := context.WithTimeout(c.ctx(), c.allow(systemPatience))
 	defer cancel()
 	moves, err := c.planWithin(ctx)
-	rebuild, _ := rebuildProspects(h)
-	return moveTable{Rebuild: rebuild, Moves: moves[:min(len(moves), limit)], More: max(0, len(moves)-limit), Unknown: err != nil}
+	return moveTable{Moves: moves[:min(len(moves), limit)], More: max(0, len(moves)-limit), Unknown: err != nil}
 }
 
 type shardTable struct {

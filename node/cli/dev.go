@@ -85,6 +85,7 @@ func (r *run) dev(o devOptions) (err error) {
 		Authorize: admin.BearerTokens(map[string]admin.Access{token: {User: "dev", Permissions: admin.AllPermissions()}}),
 		Audit:     slog.New(slog.NewTextHandler(log, nil)),
 	})
+	c.url = "http://" + listener.Addr().String()
 	defer func() { err = errors.Join(err, c.close()) }()
 	ctx, cancel := context.WithTimeout(r.ctx, devReadyTimeout)
 	defer cancel()
@@ -97,7 +98,7 @@ func (r *run) dev(o devOptions) (err error) {
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(listener) }() // Stops when the server is closed.
 	defer server.Close()
-	r.announce("http://"+listener.Addr().String(), token, c.addrs())
+	r.announce(c.url, token, c.addrs())
 	if o.demo {
 		r.log.line(`The demo's task "weather" fails on purpose, so that you can try to repair or pause a task.`)
 		r.log.line(`So does the key "customer-042" of its loop "invoices", which is reported within a minute.`)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,7 @@ type devCluster struct {
 	options devOptions
 	log     hclog.Logger
 	admin   *admin.Options
+	url     string // at which the cluster is served; may be empty
 
 	mu    sync.Mutex // guards nodes
 	nodes []*devNode // in the order of their starts
@@ -101,7 +103,11 @@ func (c *devCluster) start(ctx context.Context, name string, config node.Config)
 	if err != nil {
 		return err
 	}
-	d := &devNode{Node: n, api: admin.Handler(n, c.admin), collector: metrics.New(n, nil), stopDemo: func() {}}
+	options := *cmp.Or(c.admin, &admin.Options{})
+	if c.url != "" {
+		options.URL = c.url + "/nodes/" + name
+	}
+	d := &devNode{Node: n, api: admin.Handler(n, &options), collector: metrics.New(n, nil), stopDemo: func() {}}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(d.collector)
 	d.metrics = promhttp.HandlerFor(registry, promhttp.HandlerOpts{})

@@ -15,7 +15,7 @@ import (
 
 const (
 	maxStatusMembers = 15
-	// restartPatience keeps the status from waiting for a node that is catching up, or for a new planner.
+	// restartPatience keeps the status from waiting for a new planner.
 	restartPatience = 3 * time.Second
 )
 
@@ -52,11 +52,10 @@ is unavailable, and 1 if the node did not answer.`,
 	})
 }
 
-// adviseOnRestart checks only the node that has answered, because a silent node would delay the status.
 func (r *run) adviseOnRestart(s admin.Status) string {
 	ctx, cancel := context.WithTimeout(r.ctx, restartPatience)
 	defer cancel()
-	return s.DescribeRestart(s.CheckRestart(ctx, r.client.Startup, r.client.Plan))
+	return s.AdviseOnRestart(ctx, r.client.Readiness, r.client.Plan).Text
 }
 
 // headline returns the verdict and the failure tolerance.

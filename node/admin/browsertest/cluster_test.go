@@ -26,6 +26,10 @@ const (
 )
 
 func TestMain(m *testing.M) {
+	if config := os.Getenv(serviceVariable); config != "" {
+		runService(config)
+		return
+	}
 	config := os.Getenv(configVariable)
 	if config == "" {
 		os.Exit(m.Run())

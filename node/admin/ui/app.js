@@ -120,10 +120,13 @@ async function load(form) {
   return problem;
 }
 
-// showStale says since when the page is stale, and why. An empty cause removes the notice.
-function showStale(since, cause) {
+// showStale says since when the page is stale, and why. An empty cause removes the notice. If the node is
+// silent, the notice goes on with the advice that the node has left in the page.
+function showStale(since, cause, isSilent) {
   const text = cause && `Not updated since ${since.toISOString().slice(0, 19).replace("T", " ")} UTC: ${cause}`;
-  if (byId("offline").textContent !== text) byId("offline").textContent = text;
+  const notice = document.createElement("p");
+  notice.append(text, ...((isSilent && byId("silence")?.cloneNode(true).childNodes) || []));
+  patch(byId("offline"), notice);
   byId("offline").hidden = !text;
 }
 
@@ -163,9 +166,9 @@ function keepPlace() {
 async function keepFresh(form) {
   let updated = new Date();
   let paused = false;
-  const markStale = (cause) => {
+  const markStale = (cause, isSilent) => {
     for (const region of liveRegions(form)) region.toggleAttribute("data-stale", true);
-    showStale(updated, cause);
+    showStale(updated, cause, isSilent);
   };
   byId("pause")?.addEventListener("click", (event) => {
     paused = !paused;
@@ -186,14 +189,14 @@ async function keepFresh(form) {
     checkAge();
     if (form ? form.inert : paused || document.hidden) continue;
     const began = performance.now();
-    const overdue = setTimeout(markStale, answerPatience, "the node does not answer");
+    const overdue = setTimeout(markStale, answerPatience, "the node does not answer", true);
     try {
       loading = load(form);
       const problem = await loading;
       if (!problem) updated = new Date();
       showStale(updated, problem);
     } catch (error) {
-      markStale(error.name === "Error" ? error.message : "the node does not answer");
+      markStale(error.name === "Error" ? error.message : "the node does not answer", true);
     }
     clearTimeout(overdue);
     if (paused) markStale("updates are paused");

@@ -63,6 +63,7 @@ func (s *Service) listenAdmin() (_ *adminServer, err error) {
 	} else if w.admin.Authorize != nil && !addr.IP.IsLoopback() {
 		log.Warn("the admin token travels in plaintext: set --listen-cert-file")
 	}
+	w.admin.URL = strings.ReplaceAll(w.url, "%", "%25") // An IPv6 address may have a zone.
 	if s.TrustLoopback && w.admin.Authorize == nil && addr.IP.IsLoopback() {
 		w.admin.Authorize = authorizeLoopback
 	}

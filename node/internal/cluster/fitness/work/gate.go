@@ -79,6 +79,18 @@ func (m *Monitor) CheckGate(ctx context.Context, p Probe) error {
 	return nil
 }
 
+// PreviewGate returns what CheckGate would return for Startup, but lets no probe pass. A program that has yet
+// to run its sets would otherwise lose its gate to whoever asks first.
+func (m *Monitor) PreviewGate(ctx context.Context) error {
+	g := &m.gate
+	isExempt := m.rt.Config.IgnoreFailingWork || m.isRestart() || g.waiting.aloneTooLong()
+	if g.passed[Startup].Load() || isExempt {
+		return nil
+	}
+	defer g.waiting.changed.Notify()
+	return m.checkSets(ctx)
+}
+
 func (m *Monitor) checkSets(ctx context.Context) error {
 	expects, sets := m.gate.expects(), m.allSets()
 	for _, s := range sets {

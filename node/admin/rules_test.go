@@ -1,0 +1,111 @@
+package admin
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+// The reason names the least ready node first, and offers a rollback only if all nodes have caught up.
+func TestReadinessOf(t *testing.T) {
+	const rollBack = ". If this lasts, read the log of b, and restart only that node with the previous release or a fix"
+	for name, tt := range map[string]struct {
+		stages                     [3]startupStage
+		wantReason                 string
+		wantUnready, wantUnchecked []string
+	}{
+		"AllReady":   {stages: [3]startupStage{stageReady, stageReady, stageReady}},
+		"OldRelease": {stages: [3]startupStage{stageReady, stageUnchecked, stageReady}, wantUnchecked: []string{"b"}},
+		"BrokenRelease": {
+			stages:     [3]startupStage{stageUnchecked, stageAwaitingWork, stageReady},
+			wantReason: "node b is not ready: why" + rollBack, wantUnready: []string{"b"}, wantUnchecked: []string{"a"},
+		},
+		"SilentComesFirst": {
+			stages:     [3]startupStage{stageAwaitingWork, stageCatchingUp, stageSilent},
+			wantReason: "node c is not ready: why (also not ready: nodes b and a)", wantUnready: []string{"c", "b", "a"},
+		},
+	} {
+		var nodes []nodeReadiness
+		for i, id := range []string{"a", "b", "c"} {
+			nodes = append(nodes, nodeReadiness{id, id, tt.stages[i], "why"})
+		}
+		got := readinessOf(nodes)
+		hasNodes := slices.Equal(got.Unready, tt.wantUnready) && slices.Equal(got.Unchecked, tt.wantUnchecked)
+		if !hasNodes || got.Reason != tt.wantReason || got.Started != (tt.wantReason == "") {
+			t.Errorf("%s: got %+v, want %+v", name, got, tt)
+		}
+	}
+}
+
+// The step follows from what has happened to the absent node, and from the nodes that can take its replica.
+func TestRepairsOf(t *testing.T) {
+	for name, tt := range map[string]struct {
+		state                          node.MemberState
+		removed, ephemeral, isOutage   bool
+		isCopying                      bool     // the first spare has a joining replica
+		spares                         []string // names
+		wantStep                       repairStep
+		wantSpare, wantListedAfterward bool
+	}{
+		"Suspect":          {state: node.MemberSuspect, wantListedAfterward: true},
+		"Outage":           {state: node.MemberFailed, isOutage: true, wantListedAfterward: true},
+		"Down":             {state: node.MemberFailed, wantStep: stepStart, wantListedAfterward: true},
+		"DownBesideSpare":  {state: node.MemberLeft, spares: []string{"new"}, wantStep: stepStart, wantSpare: true, wantListedAfterward: true},
+		"SharedName":       {state: node.MemberFailed, spares: []string{"old", "old"}, wantStep: stepStart, wantSpare: true, wantListedAfterward: true},
+		"Successor":        {state: node.MemberFailed, spares: []string{"old"}, wantStep: stepRemove, wantSpare: true},
+		"RemovedFirst":     {state: node.MemberFailed, removed: true, wantStep: stepAdd},
+		"Ephemeral":        {state: node.MemberFailed, ephemeral: true, wantStep: stepAdd, wantListedAfterward: true},
+		"RemovedWithSpare": {state: node.MemberFailed, removed: true, spares: []string{"new"}, wantStep: stepCopy, wantSpare: true},
+		"Copying":          {state: node.MemberFailed, spares: []string{"old"}, isCopying: true, wantStep: stepCopy, wantSpare: true},
+	} {
+		h := node.Health{Verdict: node.VerdictDegraded, Members: []node.MemberHealth{
+			{Member: node.Member{ID: "lost", Name: "old", State: tt.state}, Removed: tt.removed, Ephemeral: tt.ephemeral, Replicas: 1},
+		}}
+		for _, spare := range tt.spares {
+			h.Members = append(h.Members, node.MemberHealth{Member: node.Member{ID: "spare", Name: spare, State: node.MemberAlive}, Up: true})
+		}
+		replicas := []node.ReplicaHealth{{Node: "lost", Role: node.ReplicaVoter}}
+		if tt.isCopying {
+			replicas = []node.ReplicaHealth{{Node: "spare", Role: node.ReplicaJoining}, {Node: "lost", Role: node.ReplicaLeaving}}
+		}
+		h.Shards = []node.ShardHealth{{}, {Shard: 1, Replicas: replicas}}
+		if tt.isOutage {
+			h.Verdict = node.VerdictUnavailable
+		}
+		var got repair
+		if all := repairsOf(h); len(all) > 0 {
+			got = all[0]
+		}
+		if got.Step != tt.wantStep || got.HasSpare != tt.wantSpare {
+			t.Errorf("%s: got %+v, want step %q and a spare: %t", name, got, tt.wantStep, tt.wantSpare)
+		}
+		if len(currentMembers(h)) != len(h.Members) {
+			t.Errorf("%s: a node with a replica is not listed", name)
+		}
+		h.Members[0].Replicas = 0
+		if isListed := len(currentMembers(h)) == len(h.Members); isListed != tt.wantListedAfterward {
+			t.Errorf("%s: got the node listed without replicas: %t, want %t", name, isListed, tt.wantListedAfterward)
+		}
+	}
+}
+
+// A link leads to the other node's machine, and never has credentials or another scheme.
+func TestDashboardURL(t *testing.T) {
+	for _, tt := range []struct{ announced, nodeAddr, want string }{
+		{"https://app-1.test/admin/", "10.0.0.1:7401", "https://app-1.test/admin/ui/overview"},
+		{"http://[::]:8401", "10.0.0.1:7401", "http://10.0.0.1:8401/ui/overview"},
+		{"http://0.0.0.0:8401", "[fd00::1]:7401", "http://[fd00::1]:8401/ui/overview"},
+		{"http://127.0.0.1:8401", "127.0.0.1:7401", "http://127.0.0.1:8401/ui/overview"},
+		{"http://127.0.0.1:8401", "10.0.0.1:7401", ""},
+		{"http://localhost:8401", "app-1.test:7401", ""},
+		{"http://ops:secret@app-1.test", "10.0.0.1:7401", ""},
+		{"http://app-1.test/#token=secret", "10.0.0.1:7401", ""},
+		{"ftp://app-1.test", "10.0.0.1:7401", ""},
+		{"app-1.test:8401", "10.0.0.1:7401", ""},
+	} {
+		if got := dashboardURL(tt.announced, tt.nodeAddr); got != tt.want {
+			t.Errorf("%s at %s: got %q, want %q", tt.announced, tt.nodeAddr, got, tt.want)
+		}
+	}
+}

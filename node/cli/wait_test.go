@@ -1,0 +1,64 @@
+//go:build integration
+
+package cli
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"os"
+	"os/signal"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/nodetest"
+)
+
+// The commands status and wait name a node with a broken release, whichever node they ask.
+func TestWait_BrokenReleaseOnOtherNode(t *testing.T) {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt) // The runtime's goroutine for signals must begin outside the bubble.
+	signal.Stop(signals)
+	execute := func(t *testing.T, n *node.Node, args ...string) (string, error) {
+		cmd := New(&Options{URL: "http://localhost", HTTP: &http.Client{Transport: inProcess{admin.Handler(n, nil)}}})
+		var out strings.Builder
+		cmd.SetArgs(args)
+		cmd.SetOut(&out)
+		cmd.SetErr(&out)
+		err := cmd.ExecuteContext(t.Context())
+		return out.String(), err
+	}
+	harness.Run(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
+		const reason = "node node-2 is not ready"
+		work := func(ctx context.Context, _ node.Ownership) error {
+			<-ctx.Done()
+			return nil
+		}
+		for _, n := range c.Nodes() {
+			go n.Own(t.Context(), nil, work) // Stops with the node.
+		}
+		time.Sleep(12 * time.Second) // The callbacks now count as working.
+		c.Shutdown(2)
+		c.Restart(2)
+		go c.Node(2).Own(t.Context(), nil, func(context.Context, node.Ownership) error { return errors.New("wrong password") }) // Stops with the node.
+		time.Sleep(5 * time.Second)
+		for i, n := range c.Nodes() {
+			if out, _ := execute(t, n, "status"); !strings.Contains(out, "Do not restart a running node now: "+reason) {
+				t.Errorf("status of node %d: got %q, want %q", i, out, reason)
+			}
+			if _, err := execute(t, n, "wait", "--timeout=3s"); err == nil || !strings.Contains(err.Error(), reason) {
+				t.Errorf("wait for node %d: got %v, want %q", i, err, reason)
+			}
+		}
+		c.Shutdown(2)
+		c.Restart(2)
+		go c.Node(2).Own(t.Context(), nil, work) // Stops with the node.
+		if out, err := execute(t, c.Node(0), "wait", "--timeout=1m"); err != nil {
+			t.Errorf("after the rollback: got %q, %v, want success", out, err)
+		}
+	})
+}
