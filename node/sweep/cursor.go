@@ -15,7 +15,8 @@ type cursor struct {
 	steps []step // the passed keys, from the first for which the stored cursor may have to wait
 
 	// served has the keys with entries that have had the round during the listing. The listing may still reach such a key,
-	// after a crash or a change of Pool, and must neither call nor count it again. It is nil after the listing.
+	// after a crash or a change of Pool, and must neither call nor count it again. It is nil after the listing,
+	// and in a repeated round.
 	served map[string]bool
 }
 

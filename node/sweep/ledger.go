@@ -116,7 +116,11 @@ func (l *ledger) beginPass(round int64) {
 	for _, s := range l.cursor.steps { // The new cursor cannot wait for these keys.
 		l.record(s.debtor)
 	}
-	l.cursor = cursor{round: round, served: map[string]bool{}}
+	isRepeat := round == l.cursor.round
+	l.cursor = cursor{round: round}
+	if !isRepeat { // A trigger must call even the keys whose earlier calls are still running.
+		l.cursor.served = map[string]bool{}
+	}
 }
 
 // start takes the next listed key, which owes nothing so far, and whose call has begun.
