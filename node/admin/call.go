@@ -34,6 +34,8 @@ type call struct {
 	formErr error
 	written node.Revision // of a put, for the receipt
 
+	editor *recordEditor // the page's record, whose refusal a report need not ask for again
+
 	seenHealth *node.Health // see clusterHealth
 	seenAt     time.Time
 	stopped    []int // the shards that a page does not wait for; see expectOutage

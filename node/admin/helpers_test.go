@@ -37,6 +37,8 @@ type site struct {
 	*admin.Client
 	t     *testing.T
 	audit *harness.Log
+	// receipts is the cookie without which a page shows no message about an action.
+	receipts *http.Cookie
 }
 
 func serve(t *testing.T, n *node.Node, authorize admin.Authorizer) *site {
@@ -44,7 +46,7 @@ func serve(t *testing.T, n *node.Node, authorize admin.Authorizer) *site {
 	h := admin.Handler(n, &admin.Options{
 		Authorize: authorize, Audit: slog.New(slog.NewTextHandler(audit, nil)), TrustedOrigins: []string{"https://ops.test"},
 	})
-	return &site{&admin.Client{URL: "http://app.test/ops/admin", Token: rootToken, HTTP: listen(t, h)}, t, audit}
+	return &site{Client: &admin.Client{URL: "http://app.test/ops/admin", Token: rootToken, HTTP: listen(t, h)}, t: t, audit: audit}
 }
 
 // listen serves h as http://app.test, and returns a client for it.
@@ -83,11 +85,19 @@ func (s *site) request(token, request, body string, header ...string) response {
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
+	if s.receipts != nil {
+		req.AddCookie(s.receipts)
+	}
 	resp, err := s.HTTP.Transport.RoundTrip(req)
 	if err != nil {
 		s.t.Fatalf("%s: %v", request, err)
 	}
 	defer resp.Body.Close()
+	for _, cookie := range resp.Cookies() {
+		if cookie.Name == "oarlock_receipts" {
+			s.receipts = cookie
+		}
+	}
 	r := response{status: resp.StatusCode, header: resp.Header}
 	if resp.Header.Get("Content-Type") != "application/x-ndjson" {
 		r.body = string(must(io.ReadAll(resp.Body)))

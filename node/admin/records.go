@@ -181,9 +181,11 @@ type recordEditor struct {
 func (c *call) recordEditor() (recordEditor, error) {
 	v, err := c.recordView()
 	editor := recordEditor{recordView: v}
-	if !v.Exists {
+	// A refused value degrades the cluster, so the nodes of a healthy cluster need not be asked.
+	if h, _ := c.clusterHealth(); !v.Exists || h.Verdict == node.VerdictHealthy {
 		return editor, err
 	}
+	c.editor = &editor
 	if refusal := c.liveRefusal(v.Shard, string(v.Key), v.Mod); refusal != "" {
 		editor.Refusal = refusalNotice(v.Key, refusal)
 	}

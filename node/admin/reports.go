@@ -2,6 +2,8 @@ package admin
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/url"
@@ -17,7 +19,11 @@ import (
 // the action, with the time at which it ended as the parameter "at". A receipt only says where to look. Each
 // refresh of the page reads the result again, so the message follows the cluster, and disappears once it is
 // no longer true.
+//
+// Anyone can write a link, so a page accepts only the receipts whose hashes are in the browser's cookie.
 const (
+	receiptCookie = "oarlock_receipts"
+	keptReceipts  = 16 // Several tabs may each show a message.
 	// doneLifetime is how long a page shows the message of an action that has no report.
 	doneLifetime = 30 * time.Second
 	// An action waits up to reportPatience until its result shows on this node, which may depend on gossip.
@@ -55,7 +61,25 @@ func (c *call) issueReceipt(name string, result any) string {
 	if d, ok := result.(discarded); ok {
 		c.query.Set("count", fmt.Sprint(d.Count))
 	}
-	return name + "?" + c.query.Encode()
+	receipt := name + "?" + c.query.Encode()
+	earlier := c.issuedHashes()
+	hashes := append(earlier[max(0, len(earlier)-keptReceipts+1):], hashOf(receipt))
+	c.setCookie(receiptCookie, strings.Join(hashes, "."), 0)
+	return receipt
+}
+
+// issuedHashes returns the hashes of the browser's latest receipts, oldest first.
+func (c *call) issuedHashes() []string {
+	cookie, err := c.r.Cookie(receiptCookie)
+	if err != nil {
+		return nil
+	}
+	return strings.Split(cookie.Value, ".")
+}
+
+func hashOf(receipt string) string {
+	sum := sha256.Sum256([]byte(receipt))
+	return base64.RawURLEncoding.EncodeToString(sum[:16])
 }
 
 // awaitReport keeps the next page from showing the state before the action.
@@ -71,6 +95,9 @@ func (c *call) awaitReport(receipt string) {
 
 // reportOn returns the message of a page with the given receipt, which may be empty.
 func (c *call) reportOn(receipt string) notice {
+	if !slices.Contains(c.issuedHashes(), hashOf(receipt)) {
+		return notice{}
+	}
 	n, err := c.readReport(receipt)
 	switch {
 	case err == nil:
@@ -88,7 +115,7 @@ func (c *call) readReport(receipt string) (notice, error) {
 	if !isAction || err != nil {
 		return notice{}, node.ErrInvalid
 	}
-	// Anyone can write a receipt, and add it to any page. So the report needs the permission of its own page.
+	// A sender can write both a receipt and its cookie, for any page. So the report needs the permission of its own page.
 	all := pages()
 	own := all[slices.IndexFunc(all, func(p page) bool { return p.Name == a.Back })]
 	if err := c.require(own.permission); err != nil {

@@ -80,7 +80,7 @@ func TestDashboard_ReportsRefusedValue(t *testing.T) {
 		if got := strings.Count(s.page(refused), "the &lt;price&gt; is negative"); got != 1 {
 			t.Errorf("got the reason %d times, want it once", got)
 		}
-		s.want("GET ui/"+editor, "", 200, "the &lt;price&gt; is negative")
+		c.Await("the editor shows the refusal without a receipt", func() bool { return strings.Contains(s.page(editor), "the &lt;price&gt; is negative") })
 
 		accepted := s.submit(s.formOf(refused, "put-record"), "value=25")
 		s.wantMessage(accepted, `^good: The value of "price" is stored\.$`)
@@ -277,20 +277,19 @@ func TestDashboard_ReportsNodes(t *testing.T) {
 	})
 }
 
-// A receipt that someone has written into a link breaks no page, and reveals nothing.
+// Only the browser that has run an action sees its message, so a link cannot claim that an action was run.
 func TestDashboard_WrittenReceipts(t *testing.T) {
 	harness.Run(t, 1, &nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		s := serve(t, c.Node(0), tokens())
-		for _, name := range admin.Screens() {
-			for _, query := range []string{"", "?%zz", "?at=soon", "?at=1999-01-01T00:00:00Z&shard=99&token=x&through=x"} {
-				if got := messageOf(s.page("timeline?done=" + url.QueryEscape(name+query))); got != "" && name != "resume-jobs" && name != "finish-upgrade" {
-					t.Errorf("%s%s: got the message %q, want none", name, query, got)
-				}
-			}
-		}
 		harness.MustPut(t, c.Node(0).ShardAt(1), "k", "v")
 		_, receipt, _ := strings.Cut(s.submit("delete-record?key=k", ""), "?")
+		s.submit("put-record?key=other", "value=v") // A later action, as in another tab, keeps the message.
 		s.wantMessage("timeline?"+receipt, "is deleted")
+		serve(t, c.Node(0), tokens()).wantMessage("timeline?"+receipt, "")
+		query := "?key=any&name=any&node=typo&shard=1&at=" + time.Now().UTC().Format(time.RFC3339)
+		for _, name := range admin.Screens() {
+			s.wantMessage("timeline?done="+url.QueryEscape(name+query), "")
+		}
 		if got := messageOf(s.request(tokenWithout(admin.PermRead), "GET ui/timeline?"+receipt, "").body); got != "" {
 			t.Errorf("without the permission read: got the message %q, want none", got)
 		}

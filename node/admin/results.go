@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -16,10 +17,14 @@ func (c *call) reportSavedRecord() (notice, error) {
 	if err != nil || uint64(rec.Mod) != c.number("revision") {
 		return notice{}, err
 	}
+	stored := succeeded("The value of %s is stored.", c.quoted("key"))
+	if e := c.editor; e != nil && e.position() == rec.position() && e.Mod == rec.Mod {
+		return cmp.Or(e.Refusal, stored), nil
+	}
 	if refusal := c.liveRefusal(rec.Shard, string(rec.Key), rec.Mod); refusal != "" {
 		return refusalNotice(rec.Key, refusal), nil
 	}
-	return succeeded("The value of %s is stored.", c.quoted("key")), nil
+	return stored, nil
 }
 
 func refusalNotice(key, refusal Text) notice {

@@ -44,7 +44,7 @@ func (c *call) signIn() {
 		c.renderError(page{Title: "Sign in"}, err)
 		return
 	}
-	c.setSession(base64.RawURLEncoding.EncodeToString([]byte(token)), 0)
+	c.setCookie(sessionCookie, base64.RawURLEncoding.EncodeToString([]byte(token)), 0)
 	if isEdit && c.form.Has("value") {
 		// The sign-in has interrupted a save. With this status, the browser posts the form again, to the action.
 		c.w.Header().Set("Location", c.checkedAddress(next))
@@ -92,13 +92,13 @@ func (c *call) signOut() {
 		c.renderError(page{Title: "Sign out"}, err)
 		return
 	}
-	c.setSession("", -1)
+	c.setCookie(sessionCookie, "", -1)
 	c.redirect(homePage)
 }
 
-func (c *call) setSession(value string, maxAge int) {
+func (c *call) setCookie(name, value string, maxAge int) {
 	http.SetCookie(c.w, &http.Cookie{
-		Name: sessionCookie, Value: value, MaxAge: maxAge, HttpOnly: true, SameSite: http.SameSiteLaxMode,
+		Name: name, Value: value, MaxAge: maxAge, HttpOnly: true, SameSite: http.SameSiteLaxMode,
 		Secure: c.r.TLS != nil || c.r.Header.Get("X-Forwarded-Proto") == "https",
 	})
 }
