@@ -16,6 +16,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
@@ -112,6 +113,10 @@ func TestAdvice_PassesNoProbe(t *testing.T) {
 		awaitRestartAllowed(c, serve(t, c.Node(0), tokens()), serve(t, c.Node(2), tokens()))
 		go c.Node(2).Own(t.Context(), nil, brokenWork) // stops with the node
 		time.Sleep(time.Second)
+		serve(t, c.Node(0), tokens()).advice()
+		if got := bridge.Of(c.Node(2)).Work.Summaries(); len(got) != 1 || got[0].Awaited {
+			t.Errorf("got %+v, want one set, for which no probe has waited", got)
+		}
 		harness.WantStatus(t, "the broken node", c.Node(2), "/readyz", http.StatusServiceUnavailable)
 	})
 }
@@ -133,6 +138,33 @@ func TestAdvice_SilentNode(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A worker that has crashed cannot be asked, so the advice names it.
+func TestAdvice_FailedClient(t *testing.T) {
+	harness.Run(t, 2, &nodetest.Options{Shards: 1, Replicas: 1, NoReplicas: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		s := serve(t, c.Node(0), tokens())
+		c.Kill(1)
+		awaitPage(c, "the advice names the worker", func() bool { return strings.Contains(s.advice(), "recent failure of node node-1") })
+	})
+}
+
+// A node that has long shared the name of a stopped node is not its replacement, even beside a spare node.
+func TestAdvice_OldNamesake(t *testing.T) {
+	harness.Run(t, 4, &nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		stopped := c.AwaitOwner(1)
+		name := c.Node(stopped).Name()
+		c.Add(func(c *node.Config) {
+			c.Name = name
+			c.NoReplicas = true
+		})
+		s := serve(t, c.Node((stopped+1)%4), tokens())
+		c.Shutdown(stopped)
+		time.Sleep(3 * time.Second)
+		if got := s.find("nodes", `data-step="(\w+)"`); got != "start" {
+			t.Errorf("got the step %q, want start", got)
+		}
+	})
 }
 
 // The pages follow a replacement step by step, ask for no further node, and end with three healthy nodes.
@@ -231,6 +263,7 @@ func TestDashboard_LinksToOtherNodes(t *testing.T) {
 			t.Errorf("without addresses: got %q, want the node's name and no link", got)
 		}
 		admin.Handler(c.Node(1), &admin.Options{URL: "https://one.test/admin"})
+		time.Sleep(10 * time.Second) // until node-1 is asked again
 		if got := s.find("timeline", silence); !strings.Contains(got, link) || strings.Contains(got, "node-2") {
 			t.Errorf("got %q, want a link only to node-1", got)
 		}

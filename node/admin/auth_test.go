@@ -18,7 +18,7 @@ import (
 // routePermissions repeats the documented permission of each route, independently of the code.
 func routePermissions() map[string]admin.Permission {
 	return byPermission(map[admin.Permission]string{
-		admin.PermStatus: "GET status,GET members,GET shards,GET plan,GET events,GET startup",
+		admin.PermStatus: "GET status,GET members,GET shards,GET plan,GET events,GET startup,GET readiness",
 		admin.PermRead: "GET locks,GET lock-summary,GET jobs,GET schedules,GET services,GET pools,GET partitions,GET records,GET find-records,GET record,GET watch,GET election,GET held-jobs," +
 			"GET schedule-runs,GET unhealthy-instances,GET entity-kinds,GET entity,GET entity-messages,GET task-sets,GET tasks,GET why,GET loops,GET loop,GET loop-history,GET loop-keys",
 		admin.PermBackup: "POST backup,POST confirm-backup",

@@ -19,6 +19,7 @@ const (
 	urlTopic = "oarlock/admin-url"
 	// urlPatience is short, because a node that has just frozen would delay every page.
 	urlPatience        = 250 * time.Millisecond
+	urlLifetime        = 10 * time.Second
 	maxOtherDashboards = 8
 )
 
@@ -29,9 +30,15 @@ type dashboardLink struct {
 	Up        bool
 }
 
-// lastURLs keeps the last answers by UUID for a node that is partitioned. The map is replaced, never changed.
+// lastURLs keeps the last answers, which also serve a node that is partitioned. The map is replaced, never changed.
 type lastURLs struct {
-	byNode atomic.Pointer[map[string]string]
+	byNode atomic.Pointer[map[string]knownURL] // by UUID
+}
+
+type knownURL struct {
+	url      string // empty if the node has no usable address
+	nodeAddr string
+	asked    time.Time
 }
 
 // announceURL lets other nodes link to a handler. It panics if address is malformed.
@@ -58,22 +65,25 @@ func (c *call) otherDashboards(h node.Health) (links []dashboardLink) {
 	ctx, cancel := context.WithTimeout(c.ctx(), c.allow(urlPatience))
 	defer cancel()
 	state := bridge.State[lastURLs](c.node)
-	last := *cmp.Or(state.byNode.Load(), &map[string]string{})
-	urls := syncx.Map(others, func(m node.MemberHealth) string {
-		if !m.Up {
-			return last[m.ID]
+	last := *cmp.Or(state.byNode.Load(), &map[string]knownURL{})
+	urls := syncx.Map(others, func(m node.MemberHealth) knownURL {
+		k := last[m.ID]
+		isFresh := k.nodeAddr == m.Addr && time.Since(k.asked) < urlLifetime
+		if !m.Up || isFresh {
+			return k
 		}
-		answer, err := c.node.Ask(ctx, m.ID, urlTopic, nil)
-		if err != nil {
-			return last[m.ID]
+		k.nodeAddr = m.Addr
+		k.asked = time.Now()
+		if answer, err := c.node.Ask(ctx, m.ID, urlTopic, nil); err == nil {
+			k.url = dashboardURL(string(answer), m.Addr)
 		}
-		return dashboardURL(string(answer), m.Addr)
+		return k
 	})
-	known := map[string]string{}
+	known := map[string]knownURL{}
 	for i, m := range others {
 		known[m.ID] = urls[i]
-		if urls[i] != "" {
-			links = append(links, dashboardLink{Name: m.Label(), URL: urls[i], Up: m.Up})
+		if urls[i].url != "" {
+			links = append(links, dashboardLink{Name: m.Label(), URL: urls[i].url, Up: m.Up})
 		}
 	}
 	state.byNode.Store(&known)

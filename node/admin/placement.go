@@ -105,7 +105,7 @@ func membersOf(h node.Health) []Member {
 // currentMembers leaves out the nodes that were removed or replaced, and that need no further attention.
 func currentMembers(h node.Health) []Member {
 	h.Members = slices.DeleteFunc(slices.Clone(h.Members), func(m node.MemberHealth) bool {
-		return isDown(m) && m.Replicas == 0 && (m.Removed || hasSuccessor(h, m))
+		return isDown(m) && m.Replicas == 0 && (m.Removed || hasRunningNamesake(h, m))
 	})
 	return membersOf(h)
 }

@@ -69,7 +69,7 @@ func repairOf(h node.Health, m node.MemberHealth) repair {
 		r.Step = stepAdd
 	case cannotReturn, (isCopying || m.GivenUp) && r.HasSpare:
 		r.Step = stepCopy
-	case hasSuccessor(h, m) && r.HasSpare:
+	case m.HasSuccessor && r.HasSpare:
 		r.Step = stepRemove
 	default:
 		r.Step = stepStart
@@ -98,16 +98,9 @@ func isDown(m node.MemberHealth) bool {
 	return m.State == node.MemberFailed || m.State == node.MemberLeft
 }
 
-// hasSuccessor reports whether exactly one running node has the name of an absent node. If several have, the
-// name is shared and says nothing.
-func hasSuccessor(h node.Health, absent node.MemberHealth) bool {
-	namesakes := 0
-	for _, m := range h.Members {
-		if !isDown(m) && m.Label() == absent.Label() {
-			namesakes++
-		}
-	}
-	return namesakes == 1
+// hasRunningNamesake reports whether a running node has the name of a node that is down.
+func hasRunningNamesake(h node.Health, down node.MemberHealth) bool {
+	return slices.ContainsFunc(h.Members, func(m node.MemberHealth) bool { return !isDown(m) && m.Label() == down.Label() })
 }
 
 func hasReplicaOn(s node.ShardHealth, id string) bool {

@@ -15,7 +15,7 @@ import (
 var ErrUnhealthy = errors.New("the cluster is not healthy")
 
 // CheckRestart returns nil if the next node may be stopped, and otherwise the reason. It is the rule of
-// "oarlock wait": nothing but the service's own work fails, every running node is ready, and no
+// "oarlock wait": nothing but the service's own work fails, the restarted node has caught up, and no
 // replica has to move. startup and plan are usually [Client.Startup] and [Client.Plan]. They are called
 // only as far as needed, and their errors are returned. The end of ctx counts as a reason.
 func (s Status) CheckRestart(ctx context.Context, startup func(context.Context) error, plan func(context.Context) ([]Move, error)) error {
@@ -54,17 +54,18 @@ func (s Status) DescribeRestart(obstacle error) string {
 	return "One node may be restarted now."
 }
 
-// RestartAdvice says whether a node may be restarted. The dashboard and the commands status and wait show it.
+// RestartAdvice says whether a node may be restarted. It is the answer of "oarlock wait" against the least
+// ready node.
 type RestartAdvice struct {
 	Readiness       // zero if the verdict is the obstacle
 	Obstacle  error // the result of [Status.CheckRestart]
-	// Caveat is empty unless a release without [Readiness.AllNodes] keeps some nodes from being checked.
-	Caveat string
-	Text   string // for people; it covers the obstacle and the caveat
+	// HasCaveat means that there is no obstacle, but that some nodes could not be checked.
+	HasCaveat bool
+	Text      string // for people
 }
 
 // Allowed reports whether any node may be restarted without a further check.
-func (a RestartAdvice) Allowed() bool { return a.Obstacle == nil && a.Caveat == "" }
+func (a RestartAdvice) Allowed() bool { return a.Obstacle == nil && !a.HasCaveat }
 
 // AdviseOnRestart applies [Status.CheckRestart] to the whole cluster. readiness and plan are usually
 // [Client.Readiness] and [Client.Plan].
@@ -76,10 +77,21 @@ func (s Status) AdviseOnRestart(ctx context.Context, readiness func(context.Cont
 	}
 	a.Obstacle = s.CheckRestart(ctx, startup, plan)
 	a.Text = s.DescribeRestart(a.Obstacle)
-	// This is no obstacle, because the upgrade from such a release could then never pass its first node.
-	if unchecked := s.uncheckedNodes(a.Readiness); a.Obstacle == nil && len(unchecked) > 0 {
-		a.Caveat = fmt.Sprintf("Because of an older release, %s cannot be checked from here.", describeNodes(unchecked))
-		a.Text = "Before you restart a node, run oarlock wait with the URL of the node that was restarted last. " + a.Caveat
+	if a.Obstacle != nil {
+		return a
+	}
+	// These are no obstacles, because an upgrade must go on, and a client may have stopped for good.
+	var caveats []string
+	if unchecked := s.uncheckedNodes(a.Readiness); len(unchecked) > 0 {
+		caveats = append(caveats, "Before you restart a node, run oarlock wait with the URL of the node that was restarted last. "+
+			fmt.Sprintf("Because of an older release, %s cannot be checked from here.", describeNodes(unchecked)))
+	}
+	if len(a.FailedClients) > 0 {
+		caveats = append(caveats, fmt.Sprintf("Before you restart a node, check that no new release has caused the recent failure of %s.", describeNodes(a.FailedClients)))
+	}
+	if len(caveats) > 0 {
+		a.HasCaveat = true
+		a.Text = strings.Join(caveats, " ")
 	}
 	return a
 }

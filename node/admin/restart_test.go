@@ -3,6 +3,9 @@ package admin_test
 import (
 	"context"
 	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 
 	"github.com/oarlock/oarlock/node"
@@ -89,6 +92,25 @@ func TestStatus_AdviseOnRestart(t *testing.T) {
 		if got.Text != tt.wantText || got.Allowed() != tt.wantAllowed || (got.Obstacle != nil) != tt.wantObstacle {
 			t.Errorf("%s: got %+v, want %+v", name, got, tt)
 		}
+	}
+}
+
+// The client asks a node of release 0.11.0 about itself, because that node lacks the route for all nodes.
+func TestClient_ReadinessOfOldNode(t *testing.T) {
+	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if r.URL.Path == "/v1/startup" {
+			w.Header().Set("Oarlock-Outcome", "ok")
+			io.WriteString(w, `{"started":true}`)
+			return
+		}
+		w.Header().Set("Oarlock-Outcome", "no_route")
+		w.WriteHeader(http.StatusNotFound)
+		io.WriteString(w, `{"error":{"code":"no_route","message":"no such route"}}`)
+	}))
+	defer old.Close()
+	if got, err := (&admin.Client{URL: old.URL}).Readiness(t.Context()); err != nil || !got.Started || got.AllNodes {
+		t.Errorf("got %+v, %v, want a started node that speaks only for itself", got, err)
 	}
 }
 

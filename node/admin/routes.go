@@ -30,6 +30,7 @@ func routes() []route {
 		{get, "plan", PermStatus, "", false, items((*call).plan)},
 		{get, "events", PermStatus, "", false, items((*call).events)},
 		{get, "startup", PermStatus, "", false, answer((*call).startup)},
+		{get, "readiness", PermStatus, "", false, answer((*call).disclosedReadiness)},
 
 		{get, "locks", PermRead, listParams + "waiting", false, answer((*call).locks)},
 		{get, "lock-summary", PermRead, "", false, answer((*call).summarizeLocks)},

@@ -41,26 +41,26 @@ func TestReadinessOf(t *testing.T) {
 // The step follows from what has happened to the absent node, and from the nodes that can take its replica.
 func TestRepairsOf(t *testing.T) {
 	for name, tt := range map[string]struct {
-		state                          node.MemberState
-		removed, ephemeral, isOutage   bool
-		isCopying                      bool     // the first spare has a joining replica
-		spares                         []string // names
-		wantStep                       repairStep
-		wantSpare, wantListedAfterward bool
+		state                                      node.MemberState
+		removed, ephemeral, isOutage, hasSuccessor bool
+		isCopying                                  bool     // the first spare has a joining replica
+		spares                                     []string // names
+		wantStep                                   repairStep
+		wantSpare, wantListedAfterward             bool
 	}{
 		"Suspect":          {state: node.MemberSuspect, wantListedAfterward: true},
 		"Outage":           {state: node.MemberFailed, isOutage: true, wantListedAfterward: true},
 		"Down":             {state: node.MemberFailed, wantStep: stepStart, wantListedAfterward: true},
 		"DownBesideSpare":  {state: node.MemberLeft, spares: []string{"new"}, wantStep: stepStart, wantSpare: true, wantListedAfterward: true},
-		"SharedName":       {state: node.MemberFailed, spares: []string{"old", "old"}, wantStep: stepStart, wantSpare: true, wantListedAfterward: true},
-		"Successor":        {state: node.MemberFailed, spares: []string{"old"}, wantStep: stepRemove, wantSpare: true},
+		"SharedName":       {state: node.MemberFailed, spares: []string{"old"}, wantStep: stepStart, wantSpare: true},
+		"Successor":        {state: node.MemberFailed, spares: []string{"old"}, hasSuccessor: true, wantStep: stepRemove, wantSpare: true},
 		"RemovedFirst":     {state: node.MemberFailed, removed: true, wantStep: stepAdd},
 		"Ephemeral":        {state: node.MemberFailed, ephemeral: true, wantStep: stepAdd, wantListedAfterward: true},
 		"RemovedWithSpare": {state: node.MemberFailed, removed: true, spares: []string{"new"}, wantStep: stepCopy, wantSpare: true},
 		"Copying":          {state: node.MemberFailed, spares: []string{"old"}, isCopying: true, wantStep: stepCopy, wantSpare: true},
 	} {
 		h := node.Health{Verdict: node.VerdictDegraded, Members: []node.MemberHealth{
-			{Member: node.Member{ID: "lost", Name: "old", State: tt.state}, Removed: tt.removed, Ephemeral: tt.ephemeral, Replicas: 1},
+			{Member: node.Member{ID: "lost", Name: "old", State: tt.state}, Removed: tt.removed, Ephemeral: tt.ephemeral, HasSuccessor: tt.hasSuccessor, Replicas: 1},
 		}}
 		for _, spare := range tt.spares {
 			h.Members = append(h.Members, node.MemberHealth{Member: node.Member{ID: "spare", Name: spare, State: node.MemberAlive}, Up: true})

@@ -14,8 +14,18 @@ import (
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
-// readinessPatience leaves a node that is catching up the time to say so. Only a faulty node stays silent.
-const readinessPatience = bridge.StartupPatience + 500*time.Millisecond
+const (
+	// readinessPatience leaves a node that is catching up the time to say so. Only a faulty node stays silent.
+	readinessPatience = bridge.StartupPatience + 500*time.Millisecond
+	// recentFailure is how long the failure of a client counts as a sign of a broken release.
+	recentFailure = 5 * time.Minute
+)
+
+// startup is the answer of the route of that name.
+type startup struct {
+	Started bool   `json:"started"`
+	Reason  string `json:"reason,omitempty"` // what the node is waiting for
+}
 
 // Readiness combines [node.Node.CheckStartup] of all running nodes. A node that does not answer is not ready.
 type Readiness struct {
@@ -27,17 +37,29 @@ type Readiness struct {
 	Unready []string `json:"unready,omitempty"`
 	// Unchecked has the UUIDs of the nodes of release 0.11.0 that may be ready. Only their own admin API knows.
 	Unchecked []string `json:"unchecked,omitempty"`
+	// FailedClients has the names of the nodes without replicas that have failed within five minutes, and
+	// have not returned.
+	FailedClients []string `json:"failed_clients,omitempty"`
 }
 
-// Readiness asks all running nodes whether they are ready. It can take 12 s.
-func (c *Client) Readiness(ctx context.Context) (Readiness, error) {
-	return get[Readiness](ctx, c, "startup", nil)
-}
-
-// Startup returns nil if [Client.Readiness] finds no node that holds up a rollout, and otherwise says why not.
+// Startup returns nil if the node that answers lets a rollout restart the next node, and otherwise says why not.
+// It can take 10 s; see [node.Node.CheckStartup].
 func (c *Client) Startup(ctx context.Context) error {
-	r, err := c.Readiness(ctx)
-	return cmp.Or(err, r.err())
+	s, err := get[startup](ctx, c, "startup", nil)
+	if err == nil && !s.Started {
+		err = errors.New(s.Reason)
+	}
+	return err
+}
+
+// Readiness asks all running nodes whether they are ready. Unlike [Client.Startup], it counts as no probe,
+// unless the node runs release 0.11.0.
+func (c *Client) Readiness(ctx context.Context) (Readiness, error) {
+	r, err := get[Readiness](ctx, c, "readiness", nil)
+	if errors.Is(err, errNoRoute) {
+		return get[Readiness](ctx, c, "startup", nil)
+	}
+	return r, err
 }
 
 func (r Readiness) err() error {
@@ -47,19 +69,17 @@ func (r Readiness) err() error {
 	return errors.New(r.Reason)
 }
 
-// startup also counts as a probe of this node, so that failing work delays no later step of the rollout.
-func (c *call) startup() (Readiness, error) {
+func (c *call) startup() (startup, error) {
+	if err := c.node.CheckStartup(c.ctx()); err != nil {
+		return startup{Reason: c.disclose(err.Error())}, nil
+	}
+	return startup{Started: true}, nil
+}
+
+func (c *call) disclosedReadiness() (Readiness, error) {
 	r, err := c.readiness(c.ctx())
-	if err != nil {
-		return Readiness{}, err
-	}
-	if r.Started {
-		if err := c.node.CheckStartup(c.ctx()); err != nil {
-			r = readinessOf([]nodeReadiness{{c.node.ID(), c.node.Name(), stageCatchingUp, err.Error()}})
-		}
-	}
 	r.Reason = c.disclose(r.Reason)
-	return r, nil
+	return r, err
 }
 
 // readiness returns a recent result, whose reason may have texts that the sender must not see.
@@ -73,10 +93,17 @@ func (c *call) readiness(ctx context.Context) (Readiness, error) {
 	return c.survey.get(ctx, func(ctx context.Context) (Readiness, error) {
 		ctx, cancel := context.WithTimeout(ctx, bridge.Allow(c.node, readinessPatience))
 		defer cancel()
-		return readinessOf(syncx.Map(members, func(m node.MemberHealth) nodeReadiness {
+		r := readinessOf(syncx.Map(members, func(m node.MemberHealth) nodeReadiness {
 			stage, reason := c.askStage(ctx, m.ID)
 			return nodeReadiness{m.ID, m.Label(), stage, reason}
-		})), nil
+		}))
+		for _, m := range h.Members {
+			isMissing := m.NoReplicas && m.State == node.MemberFailed && !m.Removed && !hasRunningNamesake(h, m)
+			if isMissing && bridge.Of(c.node).Gossip.Downtime(m.ID) < recentFailure {
+				r.FailedClients = append(r.FailedClients, m.Label())
+			}
+		}
+		return r, nil
 	})
 }
 

@@ -29,7 +29,8 @@ func (a *app) statusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show whether the cluster is healthy, and how many nodes may fail",
 		Long: `Show whether the cluster is healthy, and how many more nodes may fail. The
-second line says whether a node may be restarted, by the rule of the wait command.
+second line says whether a node may be restarted. That is the answer of the wait
+command against the least ready node.
 
 The exit code is 0 if the cluster is healthy, 2 if it is degraded, 3 if a shard
 is unavailable, and 1 if the node did not answer.`,
@@ -40,7 +41,7 @@ is unavailable, and 1 if the node did not answer.`,
 		}
 		show := func() {
 			r.out.line("%v", r.out.headline(s))
-			r.out.line("%v", r.adviseOnRestart(s))
+			r.out.line("%v", r.adviseOnRestart(s).Text)
 			r.out.status(s)
 		}
 		if err := r.result(s, show); err != nil || s.Healthy {
@@ -52,10 +53,10 @@ is unavailable, and 1 if the node did not answer.`,
 	})
 }
 
-func (r *run) adviseOnRestart(s admin.Status) string {
+func (r *run) adviseOnRestart(s admin.Status) admin.RestartAdvice {
 	ctx, cancel := context.WithTimeout(r.ctx, restartPatience)
 	defer cancel()
-	return s.AdviseOnRestart(ctx, r.client.Readiness, r.client.Plan).Text
+	return s.AdviseOnRestart(ctx, r.client.Readiness, r.client.Plan)
 }
 
 // headline returns the verdict and the failure tolerance.

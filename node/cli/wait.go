@@ -27,16 +27,15 @@ func (a *app) waitCommand() *cobra.Command {
 	cmd := a.local(&cobra.Command{
 		Use:   "wait",
 		Short: "Wait until it is safe to stop the next node",
-		Long: `Wait until the cluster is healthy, every running node is ready and no replica has
-to move. After a restart, point --url at the restarted node, because the others may
-not have noticed the restart yet. A node that does not answer yet is tried again.
-Without --timeout, the command waits indefinitely.
+		Long: `Wait until the node at --url has caught up, the cluster is healthy and no replica
+has to move. After a restart, point --url at the restarted node. A node that does
+not answer yet is tried again. Without --timeout, the command waits indefinitely.
 
-A node is ready once it has caught up, and its tasks and callbacks have worked if
-they work on a peer. Work that begins to fail later does not delay the command, so
-that a fix can be rolled out.
+The command also waits until the node's tasks and callbacks work, if they work
+on a peer. Work that fails on other nodes does not delay it, so that a fix can
+be rolled out. The command warns if another node is not ready.
 
-If --url has several nodes, each of them that answers is asked.`,
+If --url has several nodes, each of them that answers must have caught up.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}, func(r *run) error {
 		if err := r.connect(); err != nil {
@@ -47,7 +46,7 @@ If --url has several nodes, each of them that answers is asked.`,
 		var reason error
 		reminded := false
 		for pause := firstWaitPoll; ; pause = min(2*pause, waitPoll) {
-			s, caveats, err := r.settled(available)
+			s, silent, err := r.settled(available)
 			if s.JobsHeld && !reminded {
 				p.clear()
 				r.log.jobHoldOf(s)
@@ -56,8 +55,11 @@ If --url has several nodes, each of them that answers is asked.`,
 			switch {
 			case err == nil:
 				p.clear()
-				for _, caveat := range caveats {
-					r.log.line("%v", caveat)
+				for _, url := range silent {
+					r.log.line("%v does not answer, and was not checked.", url)
+				}
+				if !available {
+					r.warnOfUnreadyNodes(s)
 				}
 				return r.result(s, func() { r.out.line("%v", r.out.headline(s)) })
 			case errors.Is(err, admin.ErrUnauthenticated), errors.Is(err, admin.ErrForbidden):
@@ -78,8 +80,8 @@ If --url has several nodes, each of them that answers is asked.`,
 }
 
 // settled returns an error that says what the wait command is still waiting for. Otherwise it
-// says what it could not check.
-func (r *run) settled(availableOnly bool) (s admin.Status, caveats []string, err error) {
+// returns the addresses that it could not check.
+func (r *run) settled(availableOnly bool) (s admin.Status, silent []string, err error) {
 	err = r.chooseNode()
 	if err == nil {
 		s, err = ask(r, r.client.Status)
@@ -87,29 +89,28 @@ func (r *run) settled(availableOnly bool) (s admin.Status, caveats []string, err
 	if err != nil || availableOnly && s.Verdict != node.VerdictUnavailable {
 		return s, nil, err
 	}
-	readiness := func(context.Context) (admin.Readiness, error) {
-		// A node of an older release answers for itself only at its own address.
+	startup := func(context.Context) error {
 		for _, c := range r.clients {
-			if c == r.client {
-				continue
-			}
-			if !r.answers(c) {
-				caveats = append(caveats, printable.URL(c.URL)+" does not answer, and was not checked.")
+			if c != r.client && !r.answers(c) {
+				silent = append(silent, printable.URL(c.URL))
 			} else if err := r.do(c.Startup); err != nil {
-				return admin.Readiness{}, err
+				return err
 			}
 		}
-		return ask(r, r.client.Readiness)
+		return nil
 	}
-	advice := s.AdviseOnRestart(r.ctx, readiness, func(context.Context) ([]admin.Move, error) { return ask(r, r.client.Plan) })
-	// With several addresses, the nodes of the caveat may have answered at their own.
-	if advice.Caveat != "" && len(r.clients) == 1 {
-		caveats = append(caveats, advice.Caveat)
+	err = s.CheckRestart(r.ctx, startup, func(context.Context) ([]admin.Move, error) { return ask(r, r.client.Plan) })
+	if errors.Is(err, admin.ErrUnhealthy) {
+		err = base.Mark(err, &verdictError{s.Verdict})
 	}
-	if errors.Is(advice.Obstacle, admin.ErrUnhealthy) {
-		return s, nil, base.Mark(advice.Obstacle, &verdictError{s.Verdict})
+	return s, silent, err
+}
+
+// warnOfUnreadyNodes does not fail the command, because the next step of a rollback restarts such a node.
+func (r *run) warnOfUnreadyNodes(s admin.Status) {
+	if advice := r.adviseOnRestart(s); len(advice.Unready) > 0 {
+		r.log.line("Warning: %v.", advice.Reason)
 	}
-	return s, caveats, advice.Obstacle
 }
 
 // answers reports whether a node's admin API answers at all.

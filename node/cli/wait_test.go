@@ -18,7 +18,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// The commands status and wait name a node with a broken release, whichever node they ask.
+// The commands status and wait name a node with a broken release, whichever node they ask. Only the wait
+// for that node fails, so that a script can roll back several nodes.
 func TestWait_BrokenReleaseOnOtherNode(t *testing.T) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt) // The runtime's goroutine for signals must begin outside the bubble.
@@ -50,14 +51,15 @@ func TestWait_BrokenReleaseOnOtherNode(t *testing.T) {
 			if out, _ := execute(t, n, "status"); !strings.Contains(out, "Do not restart a running node now: "+reason) {
 				t.Errorf("status of node %d: got %q, want %q", i, out, reason)
 			}
-			if _, err := execute(t, n, "wait", "--timeout=3s"); err == nil || !strings.Contains(err.Error(), reason) {
-				t.Errorf("wait for node %d: got %v, want %q", i, err, reason)
+			out, err := execute(t, n, "wait", "--timeout=3s")
+			if isBroken := i == 2; (err != nil) != isBroken || !isBroken && !strings.Contains(out, "Warning: "+reason) {
+				t.Errorf("wait for node %d: got %q, %v, want a failure on the broken node and a warning on the others", i, out, err)
 			}
 		}
 		c.Shutdown(2)
 		c.Restart(2)
 		go c.Node(2).Own(t.Context(), nil, work) // Stops with the node.
-		if out, err := execute(t, c.Node(0), "wait", "--timeout=1m"); err != nil {
+		if out, err := execute(t, c.Node(2), "wait", "--timeout=1m"); err != nil {
 			t.Errorf("after the rollback: got %q, %v, want success", out, err)
 		}
 	})

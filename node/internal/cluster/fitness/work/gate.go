@@ -79,16 +79,26 @@ func (m *Monitor) CheckGate(ctx context.Context, p Probe) error {
 	return nil
 }
 
-// PreviewGate returns what CheckGate would return for Startup, but lets no probe pass. A program that has yet
-// to run its sets would otherwise lose its gate to whoever asks first.
+// PreviewGate returns what CheckGate would return for Startup, but stores nothing that a probe reads. A program
+// that has yet to run its sets would otherwise lose its gate to whoever asks first.
 func (m *Monitor) PreviewGate(ctx context.Context) error {
 	g := &m.gate
 	isExempt := m.rt.Config.IgnoreFailingWork || m.isRestart() || g.waiting.aloneTooLong()
 	if g.passed[Startup].Load() || isExempt {
 		return nil
 	}
-	defer g.waiting.changed.Notify()
-	return m.checkSets(ctx)
+	expects, sets := g.expects(), m.allSets()
+	for _, s := range sets {
+		// The clock of Set.overdue belongs to the probes.
+		overdue := func() bool { return time.Since(s.created) >= maxDueTime }
+		if holds, _ := s.judgeGate(ctx, overdue, &s.previewSearch); holds {
+			return notWorkedYet(s.name)
+		}
+	}
+	if !expects {
+		return nil
+	}
+	return m.checkMissing(ctx, sets)
 }
 
 func (m *Monitor) checkSets(ctx context.Context) error {
@@ -127,35 +137,43 @@ func (r report) hasWorkingRuns() bool { return r.Lasting > 0 || r.isWitness() }
 
 // holdsGate reports whether the probes must wait for the set.
 func (s *Set) holdsGate(ctx context.Context) bool {
+	holds, isExcused := s.judgeGate(ctx, s.overdue, &s.search)
+	if isExcused {
+		s.excused.Store(true)
+	}
+	return holds
+}
+
+// judgeGate is the rule of holdsGate and PreviewGate. Each of them has its own clock and its own search.
+func (s *Set) judgeGate(ctx context.Context, overdue func() bool, progress *atomic.Pointer[search]) (holds, isExcused bool) {
 	if s.worked.Load() || s.excused.Load() {
-		return false
+		return false, false
 	}
 	arriving := sync.OnceValue(s.unitsArriving) // Each call may plan a whole pool.
 	// This comes first, so that keys that arrive meanwhile are not missed.
 	expected := s.hasKeys() || arriving()
 	// A loop's first unit may have finished its round, and must not vouch for the units that are still to come.
-	awaitsUnits := s.name.Kind == base.WorkLoop && arriving() && !s.overdue()
+	awaitsUnits := s.name.Kind == base.WorkLoop && arriving() && !overdue()
 	local, j := s.keys(time.Now(), 0), s.judge.Load()
 	hadWork := j.phase != normal || slices.ContainsFunc(local, key.started)
 	if s.cleared(local) && !awaitsUnits {
-		return false
+		return false, false
 	}
 	due := expected || len(local) > 0
 	if j.hasMoved() { // Neither an undo nor a later outage of the peers may resume the rollout.
-		return hadWork || due
+		return hadWork || due, false
 	}
-	if !hadWork && (!due || s.overdue()) {
+	if !hadWork && (!due || overdue()) {
 		// The node may never get a key, for example because the set is small or runs only on demand.
 		// The rollout of a broken release then halts at a later node.
-		return false
+		return false, false
 	}
-	if s.mayWorkOnPeer(ctx) {
-		return true
+	if s.mayWorkOnPeer(ctx, progress) {
+		return true, false
 	}
 	// No peer has working runs, as in a cold start, a shared outage, or the fix of a release that broke
 	// all nodes. Waiting would keep every process from serving.
-	s.excused.Store(true)
-	return false
+	return false, true
 }
 
 // cleared reports whether this node's own evidence lets the set pass the gate.

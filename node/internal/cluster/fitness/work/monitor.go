@@ -127,6 +127,7 @@ func (m *Monitor) startSet(name Name, g Group, loaded func() int) *Set {
 	}
 	s.judge.Store(&judge{})
 	s.search.Store(&search{})
+	s.previewSearch.Store(&search{})
 	if !m.rt.Config.IgnoreFailingWork {
 		m.rt.Tasks.Go(func() { s.run(ctx) }) // Stops after the set's last user, or with the node.
 	}

@@ -3,6 +3,7 @@ package work
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 
 	"github.com/oarlock/oarlock/membership"
 )
@@ -20,7 +21,7 @@ type search struct {
 }
 
 // mayWorkOnPeer continues the set's search. It returns false once no peer is left that could have working runs.
-func (s *Set) mayWorkOnPeer(ctx context.Context) bool {
+func (s *Set) mayWorkOnPeer(ctx context.Context, progress *atomic.Pointer[search]) bool {
 	m := s.monitor
 	// Waiting peers come last, because a sample of them would make a broken release look like an outage.
 	peers := m.peersInOrder(func(p membership.Member) bool { return !p.Waiting })
@@ -28,13 +29,13 @@ func (s *Set) mayWorkOnPeer(ctx context.Context) bool {
 		p, _ := m.peers.Gossip.Member(id)
 		return s.group == Shards && p.NoReplicas
 	})
-	next, exhausted := s.search.Load().step(peers, func(batch []string, enough func(survey) bool) survey {
+	next, exhausted := progress.Load().step(peers, func(batch []string, enough func(survey) bool) survey {
 		return m.survey(ctx, question{Set: s.name}, batch, enough)
 	})
 	if ctx.Err() != nil {
 		return true
 	}
-	s.search.Store(&next)
+	progress.Store(&next)
 	return !exhausted
 }
 
