@@ -41,7 +41,7 @@ is unavailable, and 1 if the node did not answer.`,
 		}
 		show := func() {
 			r.out.line("%v", r.out.headline(s))
-			r.out.line("%v", r.adviseOnRestart(s).Text)
+			r.out.line("%v", r.adviseOnRestart(s))
 			r.out.status(s)
 		}
 		if err := r.result(s, show); err != nil || s.Healthy {
@@ -53,10 +53,10 @@ is unavailable, and 1 if the node did not answer.`,
 	})
 }
 
-func (r *run) adviseOnRestart(s admin.Status) admin.RestartAdvice {
+func (r *run) adviseOnRestart(s admin.Status) string {
 	ctx, cancel := context.WithTimeout(r.ctx, restartPatience)
 	defer cancel()
-	return s.AdviseOnRestart(ctx, r.client.Readiness, r.client.Plan)
+	return s.AdviseOnRestart(ctx, r.client.Readiness, r.client.Plan).Text
 }
 
 // headline returns the verdict and the failure tolerance.

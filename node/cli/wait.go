@@ -33,7 +33,7 @@ not answer yet is tried again. Without --timeout, the command waits indefinitely
 
 The command also waits until the node's tasks and callbacks work, if they work
 on a peer. Work that fails on other nodes does not delay it, so that a fix can
-be rolled out. The command warns if another node is not ready.
+be rolled out.
 
 If --url has several nodes, each of them that answers must have caught up.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -57,9 +57,6 @@ If --url has several nodes, each of them that answers must have caught up.`,
 				p.clear()
 				for _, url := range silent {
 					r.log.line("%v does not answer, and was not checked.", url)
-				}
-				if !available {
-					r.warnOfUnreadyNodes(s)
 				}
 				return r.result(s, func() { r.out.line("%v", r.out.headline(s)) })
 			case errors.Is(err, admin.ErrUnauthenticated), errors.Is(err, admin.ErrForbidden):
@@ -104,13 +101,6 @@ func (r *run) settled(availableOnly bool) (s admin.Status, silent []string, err 
 		err = base.Mark(err, &verdictError{s.Verdict})
 	}
 	return s, silent, err
-}
-
-// warnOfUnreadyNodes does not fail the command, because the next step of a rollback restarts such a node.
-func (r *run) warnOfUnreadyNodes(s admin.Status) {
-	if advice := r.adviseOnRestart(s); len(advice.Unready) > 0 {
-		r.log.line("Warning: %v.", advice.Reason)
-	}
 }
 
 // answers reports whether a node's admin API answers at all.

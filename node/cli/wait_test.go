@@ -18,8 +18,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// The commands status and wait name a node with a broken release, whichever node they ask. Only the wait
-// for that node fails, so that a script can roll back several nodes.
+// The command status names a node with a broken release, whichever node it asks. The command wait judges
+// only the node that it asks, so that a script can roll back several nodes.
 func TestWait_BrokenReleaseOnOtherNode(t *testing.T) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt) // The runtime's goroutine for signals must begin outside the bubble.
@@ -52,8 +52,8 @@ func TestWait_BrokenReleaseOnOtherNode(t *testing.T) {
 				t.Errorf("status of node %d: got %q, want %q", i, out, reason)
 			}
 			out, err := execute(t, n, "wait", "--timeout=3s")
-			if isBroken := i == 2; (err != nil) != isBroken || !isBroken && !strings.Contains(out, "Warning: "+reason) {
-				t.Errorf("wait for node %d: got %q, %v, want a failure on the broken node and a warning on the others", i, out, err)
+			if isBroken := i == 2; (err != nil) != isBroken || strings.Contains(out, "has not worked") != isBroken {
+				t.Errorf("wait for node %d: got %q, %v, want a failure and its reason only on the broken node", i, out, err)
 			}
 		}
 		c.Shutdown(2)
