@@ -30,7 +30,7 @@ func (l *modelLog) write(mibs, size int) (least, most int) {
 		l.tail.add(size)
 		l.entries, l.bytes = append(l.entries, size), l.bytes+size
 		most = max(most, l.bytes/mib)
-		keep, due := l.tail.snapshot(SnapshotStep(1), func() uint64 { return l.state })
+		keep, due := l.tail.snapshot(4*mib, func() uint64 { return l.state })
 		l.unsaved += size
 		l.mostUnsaved = max(l.mostUnsaved, l.unsaved)
 		if !due || l.refuses != nil && l.refuses() {
@@ -131,7 +131,7 @@ func TestTail_SnapshotDuringTransfer(t *testing.T) {
 	l.tail.sent.Store(true)
 	for written := range sentKeeps * keepLeast / mib {
 		l.tail.add(mib)
-		keep, due := l.tail.snapshot(SnapshotStep(1), func() uint64 { return 0 })
+		keep, due := l.tail.snapshot(4*mib, func() uint64 { return 0 })
 		if due && keep < sentKeeps*keepLeast/mib {
 			t.Fatalf("%d MiB after the transfer began: a snapshot keeps %d MiB, want at least 128", written+1, keep)
 		}
@@ -139,7 +139,7 @@ func TestTail_SnapshotDuringTransfer(t *testing.T) {
 }
 
 func TestSnapshotStep(t *testing.T) {
-	for shards, want := range map[int]uint64{1: 4 * mib, 16: 2 * mib, 513: mib} {
+	for shards, want := range map[int]uint64{1: 16 * mib, 16: 6 * mib, 513: mib} {
 		if got := SnapshotStep(shards); got != want {
 			t.Errorf("%d shards: got %d, want %d", shards, got, want)
 		}
