@@ -349,3 +349,29 @@ func TestKeepUnknown_ZeroWithDefaults(t *testing.T) {
 	wantRewrite(t, "stays zero", `{`+zero+`}`, func(a *account) { a.N++ }, `{"N":1,`+zero+`}`)
 	wantRewrite(t, "nothing to keep", `{"Plan":{"Price":5},"y":1}`, func(a *account) { a.Plan = plan{} }, `{"N":0,"y":1}`)
 }
+
+// A tier has no name for zero.
+type tier int
+
+func (t tier) MarshalText() ([]byte, error) { return []byte([]string{"gold"}[t-1]), nil }
+
+func (t *tier) UnmarshalText([]byte) error {
+	*t = 1
+	return nil
+}
+
+// tiered has its own decoder, but no defaults.
+type tiered struct{ Tier tier }
+
+func (v *tiered) UnmarshalJSON(data []byte) error {
+	type plain tiered
+	return json.Unmarshal(data, (*plain)(v))
+}
+
+// A struct without defaults needs no explicit zeros, which its fields may be unable to encode.
+func TestKeepUnknown_ZeroWithoutEncoding(t *testing.T) {
+	type account struct {
+		Plan tiered `json:",omitzero"`
+	}
+	wantRewrite(t, "becomes zero", `{"Plan":{"Tier":"gold","x":1}}`, func(a *account) { a.Plan = tiered{} }, `{"Plan":{"x":1}}`)
+}
