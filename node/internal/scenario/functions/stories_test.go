@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"runtime/pprof"
 	"slices"
 	"strings"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/barrier"
+	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/entity"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/crash"
@@ -341,4 +343,17 @@ func TestPool_PartitionAvoidsAHangingCallback(t *testing.T) {
 			})
 		})
 	}
+}
+
+// MaxFailures gives up no due time of a paused job, because its function has not been called.
+func TestPause_SkipsNoDueTime(t *testing.T) {
+	kind{run: runCron}.try(t, func(r *trial) {
+		suspect(r.n, 2, base.Work{Kind: base.WorkCron, Name: workName}, "")
+		o := &cron.Options{MaxFailures: 2, MaxBackoff: time.Second, Logger: slog.New(slog.DiscardHandler)}
+		go cron.Run(r.ctx, r.n, workName, cron.Every(5*time.Second), o, func(context.Context, cron.Job) error { return nil }) // Stops with the trial.
+		time.Sleep(20 * time.Second)
+		if s := must(cron.Get(r.ctx, r.n, workName)); s.Skipped > 0 || !strings.Contains(s.LastError, "has crashed the process") {
+			r.t.Errorf("got %+v, want the pause as the error, and no skipped due time", s)
+		}
+	})
 }
