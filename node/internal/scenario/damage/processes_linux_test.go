@@ -56,7 +56,8 @@ func newUnit(t *testing.T, binary, name string, seeds []string) *unit {
 	u.start()
 	t.Cleanup(func() {
 		u.stop(syscall.SIGKILL)
-		if log := u.log.String(); t.Failed() {
+		if t.Failed() {
+			log := u.log.String()
 			t.Logf("log of %s:\n%s", name, log[max(0, len(log)-8192):])
 		}
 	})
