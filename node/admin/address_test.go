@@ -90,7 +90,8 @@ func TestDashboard_EditSurvivesSignIn(t *testing.T) {
 		for editor, action := range map[string]string{"record?key=k": "put-record", "task?set=tenants&key=k": "put-task"} {
 			s.HTTP.Jar = must(cookiejar.New(nil))
 			post := func(address string, form url.Values) string {
-				resp := must(s.HTTP.PostForm(s.URL+"/ui/"+address, form))
+				resp, err := s.HTTP.PostForm(s.URL+"/ui/"+address, form)
+				check(err)
 				defer resp.Body.Close()
 				return string(must(io.ReadAll(resp.Body)))
 			}
