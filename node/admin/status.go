@@ -59,7 +59,6 @@ type Status struct {
 	ShardsDegraded     int `json:"shards_degraded"` // with an owner and a replica that is down or lags
 	ShardsMoving       int `json:"shards_moving"`   // with a replica that is joining or leaving
 
-	// Members leaves out the former nodes that were removed or replaced; see [Client.Members].
 	Members []Member `json:"members"`
 }
 
@@ -110,7 +109,7 @@ func (c *call) statusOf(h node.Health) Status {
 	local := c.node.Status()
 	s := Status{
 		Verdict: h.Verdict, Healthy: h.Verdict == node.VerdictHealthy, FailureTolerance: h.FailureTolerance,
-		Problems: h.Problems, Warnings: h.Warnings, Members: currentMembers(h), Replicas: h.Replicas, OnlyWorkFails: h.OnlyWorkFails,
+		Problems: h.Problems, Warnings: h.Warnings, Members: membersOf(h), Replicas: h.Replicas, OnlyWorkFails: h.OnlyWorkFails,
 		Cluster: local.Cluster, ClusterName: local.ClusterName, Node: local.Name, Format: local.FormatInUse,
 		JobsHeld: local.JobsHeld, Pending: local.Pending, Recovered: local.Recovered,
 		Failover: seconds(local.Failover.Time), FailoverCause: local.Failover.Cause,
