@@ -56,7 +56,7 @@ func lateCron(v *virtualCluster) {
 	for i := range finish {
 		c := v.client(i)
 		v.tasks.Go(func() { // stops with the test
-			c.Cron(ctx, func(context.Context) error {
+			c.Cron(ctx, false, func(context.Context) error {
 				for announce := started; ; announce = nil {
 					select {
 					case announce <- i:

@@ -136,7 +136,7 @@ func (s *fullService) declare(c *workload.Client) {
 func (s *fullService) setUp(ctx context.Context, c *workload.Client, parts *errgroup.Group) error {
 	scheduled := c.Activity(history.NoNode, "cron")
 	parts.Go(func() error {
-		c.Cron(ctx, func(context.Context) error {
+		c.Cron(ctx, true, func(context.Context) error {
 			s.cronRuns.Add(1)
 			scheduled(c.Now())
 			return nil

@@ -25,7 +25,7 @@ func dueNumber(t time.Time) uint64 { return uint64(t.UnixNano() / int64(cronPeri
 // schedule must catch up.
 func schedules(c *Client) {
 	c.Go(func(ctx context.Context) {
-		c.Cron(ctx, func(context.Context) error {
+		c.Cron(ctx, rand.IntN(2) == 0, func(context.Context) error {
 			// The attempt ignores its loss, so that it also tries to complete when it is too late.
 			if !sleep(ctx, rand.N(cronPeriod/3)) || rand.IntN(8) == 0 {
 				return errors.New("a planned failure")
@@ -50,8 +50,9 @@ func schedules(c *Client) {
 	})
 }
 
-// Cron takes part in the schedule until ctx ends or the node closes. It records each call of work.
-func (c *Client) Cron(ctx context.Context, work func(context.Context) error) {
+// Cron takes part in the schedule until ctx ends or the node closes. It records each call of work. With watch,
+// it tracks each run, which then gives up when it is lost. Otherwise a run also tries to complete when it is too late.
+func (c *Client) Cron(ctx context.Context, watch bool, work func(context.Context) error) {
 	var e history.Event // the attempts of one node run in turn
 	options := &cron.Options{
 		Start: time.Now(), Backoff: 100 * time.Millisecond, Logger: slog.New(slog.DiscardHandler),
@@ -63,7 +64,9 @@ func (c *Client) Cron(ctx context.Context, work func(context.Context) error) {
 			Kind: history.CronRun, Shard: c.N.Shard(cronName).ID(), Name: cronName,
 			Token: uint64(job.Token), Revision: dueNumber(job.Due), Previous: dueNumber(job.Prev),
 		})
-		defer c.Track(cronName, e.Shard, job.Hold)()
+		if watch {
+			defer c.Track(cronName, e.Shard, job.Hold)()
+		}
 		if err := work(held); err != nil {
 			return err
 		}
