@@ -10,10 +10,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
-
-// rolloutTime is how long the callers of a schedule may differ before Health says so.
-const rolloutTime = 5 * time.Minute
 
 // A callersReport warns of callers that keep declaring different things under one name, as two services might.
 // It follows the watch of the callers' records, because a runner takes no step during a long run.
@@ -62,7 +60,7 @@ func (c *callersReport) set(text string) {
 		c.timer.Stop()
 	case c.text == "":
 		c.since = time.Now()
-		c.timer = time.AfterFunc(rolloutTime, func() {
+		c.timer = time.AfterFunc(base.RolloutTime, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.publishLocked()
@@ -75,7 +73,7 @@ func (c *callersReport) set(text string) {
 func (c *callersReport) publishLocked() {
 	work := c.r.work
 	work.Key = "callers" // The report of a backlog has the schedule's own entry.
-	if time.Since(c.since) >= rolloutTime {
+	if time.Since(c.since) >= base.RolloutTime {
 		c.r.failures().SetWarning(work, c.text)
 	}
 }

@@ -126,11 +126,7 @@ func compareReadings(a, b reading) int { return a.now().Compare(b.now()) }
 
 // askPeers returns the readings of those peers that answer.
 func (c *clock) askPeers(ctx context.Context) (answered []reading, asked int) {
-	peers := slices.DeleteFunc(slices.Collect(c.node.Members()), func(m node.Member) bool {
-		return m.State != node.MemberAlive || m.ID == c.node.ID()
-	})
-	rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
-	peers = peers[:min(len(peers), maxClocks)]
+	peers := samplePeers(c.node, maxClocks)
 	ctx, cancel := context.WithTimeout(base.InBackground(ctx), bridge.Allow(c.node, clockPatience))
 	defer cancel()
 	readings, errs := syncx.TryMap(peers, func(m node.Member) (reading, error) {
@@ -147,4 +143,13 @@ func (c *clock) askPeers(ctx context.Context) (answered []reading, asked int) {
 		}
 	}
 	return answered, len(peers)
+}
+
+// samplePeers returns up to limit other live nodes, chosen at random.
+func samplePeers(n *node.Node, limit int) []node.Member {
+	peers := slices.DeleteFunc(slices.Collect(n.Members()), func(m node.Member) bool {
+		return m.State != node.MemberAlive || m.ID == n.ID()
+	})
+	rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
+	return peers[:min(len(peers), limit)]
 }

@@ -25,6 +25,9 @@ func init() {
 	bridge.UnattendedLoops = func(ctx context.Context, n bridge.Node) []string { return unattended(ctx, n.(*node.Node)) }
 }
 
+// DeclarationTopic is the topic of node.Node.Ask under which a process describes when and where it runs a loop.
+func DeclarationTopic(loop string) string { return debtsPrefix(loop) + "declaration" }
+
 // IsRunning reports whether some process runs the loop. Unless this node does, it asks the members until one of them
 // does. A member that is alive but silent counts as running the loop.
 func IsRunning(ctx context.Context, n *node.Node, name string) bool {
