@@ -7,7 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/bridge"
+	fitness "github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
@@ -43,6 +45,31 @@ func TestAdvice_AnnouncesNoWait(t *testing.T) {
 		time.Sleep(time.Second)
 		if record, _ := bridge.Of(broken).Gossip.Member(broken.ID()); record.Waiting {
 			t.Error("got a node that announces a wait, want no announcement without a probe")
+		}
+	})
+}
+
+// Once a page has stopped waiting for work that is due but never arrives, the first probe does not wait again.
+func TestAdvice_AgreesWithFirstProbe(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitSettled()
+		for i := range 2 {
+			go c.Node(i).Own(t.Context(), nil, work) // stops with the node
+		}
+		time.Sleep(proofTime)
+		idle := c.Node(2)
+		_, leave := bridge.Of(idle).Work.Join(fitness.Name{Kind: base.WorkOwn}, fitness.Pool("never planned"), nil)
+		defer leave()
+		s := serve(t, c.Node(0), tokens())
+		if got := must(s.Readiness(t.Context())); got.Started {
+			t.Fatalf("got %+v, want a wait for the work of node-2", got)
+		}
+		time.Sleep(121 * time.Second)
+		if got := must(s.Readiness(t.Context())); !got.Started {
+			t.Fatalf("got %+v after two minutes, want no further wait", got)
+		}
+		if err := idle.CheckStartup(t.Context()); err != nil {
+			t.Errorf("the page calls node-2 ready, but its first probe fails: %v", err)
 		}
 	})
 }

@@ -63,61 +63,76 @@ func (m *Monitor) CheckGate(ctx context.Context, p Probe) error {
 		return nil
 	}
 	defer g.waiting.changed.Notify()
-	switch {
-	case m.rt.Config.IgnoreFailingWork, m.isRestart():
-	case g.waiting.aloneTooLong():
+	r := m.judgeGate(ctx, byProbe)
+	for _, s := range r.excused {
+		s.excused.Store(true)
+	}
+	g.awaited.Store(r.awaited)
+	if r.err != nil {
+		if r.awaited == nil { // The set is missing, so nothing else tells the peers of the wait.
+			m.NoteUnready()
+		}
+		return r.err
+	}
+	if r.isAlone {
 		m.rt.Log.Warn("no other node is ready, so this node stops waiting for its work to succeed")
 		p = Startup // Both probes pass.
-	default:
-		if err := m.checkSets(ctx); err != nil {
-			return err
-		}
 	}
-	g.awaited.Store(nil)
 	g.passed[Ready].Store(true)
 	g.passed[p].Store(true)
 	return nil
 }
 
-// PreviewGate returns what CheckGate would return for Startup, but stores nothing that a probe reads. A program
+// PreviewGate returns what CheckGate would return for Startup, but passes no probe and excuses no set. A program
 // that has yet to run its sets would otherwise lose its gate to whoever asks first.
 func (m *Monitor) PreviewGate(ctx context.Context) error {
-	g := &m.gate
-	isExempt := m.rt.Config.IgnoreFailingWork || m.isRestart() || g.waiting.aloneTooLong()
-	if g.passed[Startup].Load() || isExempt {
+	if m.gate.passed[Startup].Load() {
 		return nil
 	}
-	expects, sets := g.expects(), m.allSets()
-	for _, s := range sets {
-		// The clock of Set.overdue belongs to the probes.
-		overdue := func() bool { return time.Since(s.created) >= maxDueTime }
-		if holds, _ := s.judgeGate(ctx, overdue, &s.previewSearch); holds {
-			return notWorkedYet(s.name)
-		}
-	}
-	if !expects {
-		return nil
-	}
-	return m.checkMissing(ctx, sets)
+	return m.judgeGate(ctx, byPreview).err
 }
 
-func (m *Monitor) checkSets(ctx context.Context) error {
+// An asker selects one of Set.searches. A search takes several calls in a large cluster, and only the last call
+// learns the result. With one search, an open dashboard could therefore take each result from the probes.
+type asker uint8
+
+const (
+	byProbe asker = iota
+	byPreview
+)
+
+// A gateResult is the answer of judgeGate.
+type gateResult struct {
+	err     error  // why the node must wait, or nil
+	awaited *Set   // the set that err names, if the node runs that set
+	excused []*Set // the sets that work on no peer
+	isAlone bool   // the node need not wait, because no other node is ready
+}
+
+// judgeGate is the rule of CheckGate and PreviewGate.
+func (m *Monitor) judgeGate(ctx context.Context, a asker) (r gateResult) {
+	if m.rt.Config.IgnoreFailingWork || m.isRestart() {
+		return r
+	}
+	if m.gate.waiting.aloneTooLong() {
+		return gateResult{isAlone: true}
+	}
 	expects, sets := m.gate.expects(), m.allSets()
 	for _, s := range sets {
-		if s.holdsGate(ctx) {
-			m.gate.awaited.Store(s)
-			return notWorkedYet(s.name)
+		holds, isExcused := s.holdsGate(ctx, a)
+		if isExcused {
+			r.excused = append(r.excused, s)
+		}
+		if holds {
+			r.awaited = s
+			r.err = notWorkedYet(s.name)
+			return r
 		}
 	}
-	m.gate.awaited.Store(nil)
-	if !expects {
-		return nil
+	if expects {
+		r.err = m.checkMissing(ctx, sets)
 	}
-	err := m.checkMissing(ctx, sets)
-	if err != nil {
-		m.NoteUnready()
-	}
-	return err
+	return r
 }
 
 func notWorkedYet(name Name) error { return fmt.Errorf("%v has not worked on this node yet", name) }
@@ -135,17 +150,8 @@ func (m *Monitor) checkMissing(ctx context.Context, sets []*Set) error {
 
 func (r report) hasWorkingRuns() bool { return r.Lasting > 0 || r.isWitness() }
 
-// holdsGate reports whether the probes must wait for the set.
-func (s *Set) holdsGate(ctx context.Context) bool {
-	holds, isExcused := s.judgeGate(ctx, s.overdue, &s.search)
-	if isExcused {
-		s.excused.Store(true)
-	}
-	return holds
-}
-
-// judgeGate is the rule of holdsGate and PreviewGate. Each of them has its own clock and its own search.
-func (s *Set) judgeGate(ctx context.Context, overdue func() bool, progress *atomic.Pointer[search]) (holds, isExcused bool) {
+// holdsGate reports whether the probes must wait for the set. isExcused means that the set works on no peer.
+func (s *Set) holdsGate(ctx context.Context, a asker) (holds, isExcused bool) {
 	if s.worked.Load() || s.excused.Load() {
 		return false, false
 	}
@@ -153,7 +159,7 @@ func (s *Set) judgeGate(ctx context.Context, overdue func() bool, progress *atom
 	// This comes first, so that keys that arrive meanwhile are not missed.
 	expected := s.hasKeys() || arriving()
 	// A loop's first unit may have finished its round, and must not vouch for the units that are still to come.
-	awaitsUnits := s.name.Kind == base.WorkLoop && arriving() && !overdue()
+	awaitsUnits := s.name.Kind == base.WorkLoop && arriving() && !s.overdue()
 	local, j := s.keys(time.Now(), 0), s.judge.Load()
 	hadWork := j.phase != normal || slices.ContainsFunc(local, key.started)
 	if s.cleared(local) && !awaitsUnits {
@@ -163,12 +169,12 @@ func (s *Set) judgeGate(ctx context.Context, overdue func() bool, progress *atom
 	if j.hasMoved() { // Neither an undo nor a later outage of the peers may resume the rollout.
 		return hadWork || due, false
 	}
-	if !hadWork && (!due || overdue()) {
+	if !hadWork && (!due || s.overdue()) {
 		// The node may never get a key, for example because the set is small or runs only on demand.
 		// The rollout of a broken release then halts at a later node.
 		return false, false
 	}
-	if s.mayWorkOnPeer(ctx, progress) {
+	if s.mayWorkOnPeer(ctx, &s.searches[a]) {
 		return true, false
 	}
 	// No peer has working runs, as in a cold start, a shared outage, or the fix of a release that broke

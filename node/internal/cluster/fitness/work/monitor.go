@@ -126,8 +126,8 @@ func (m *Monitor) startSet(name Name, g Group, loaded func() int) *Set {
 		failed: make(chan struct{}, 1), callbacks: map[uint64]*callback{},
 	}
 	s.judge.Store(&judge{})
-	s.search.Store(&search{})
-	s.previewSearch.Store(&search{})
+	s.searches[byProbe].Store(&search{})
+	s.searches[byPreview].Store(&search{})
 	if !m.rt.Config.IgnoreFailingWork {
 		m.rt.Tasks.Go(func() { s.run(ctx) }) // Stops after the set's last user, or with the node.
 	}
