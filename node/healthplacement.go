@@ -6,8 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/oarlock/oarlock/membership"
-	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -119,17 +117,4 @@ func (n *Node) markGivenUp(ctx context.Context, cl *cluster, h *Health) {
 	for i, m := range h.Members {
 		h.Members[i].GivenUp = isMissed(m) && shardMap.Away[m.ID] && !shardMap.WaitingFor[m.ID]
 	}
-}
-
-// hasSuccessor has the conditions under which the planner lets a namesake supersede an absent node. Names need
-// not be unique: by default, a worker has the name of the other nodes on its host.
-func (n *Node) hasSuccessor(id, name string) bool {
-	namesakes := n.peers.Gossip.Select(func(m membership.Member) bool { return m.Name == name && peer.Up(m) })
-	if name == "" || len(namesakes) != 1 {
-		return false
-	}
-	namesake := namesakes[0]
-	// Gossip may notice the failure only after the namesake has joined.
-	appearedSince := n.peers.KnownUptime(namesake.ID) < n.peers.Gossip.Downtime(id)+peer.Probation
-	return appearedSince && namesake.Incarnation == 1 && !namesake.NoReplicas
 }

@@ -2,33 +2,23 @@ package planner
 
 import (
 	"context"
+	"math"
 	"slices"
 
-	"github.com/oarlock/oarlock/membership"
-	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 )
 
 // superseded reports whether an absent node has returned under its name with an empty disk, and has
 // passed its probation. The old disk is then probably lost, so the default wait for it is pointless.
-//
-// Names need not be unique. The namesake must therefore be the only running node of that name, and must
-// have appeared when the absent node left, or later. It must also be in its first start, so that two
-// nodes with one name cannot supersede each other in turns.
 func (p *Planner) superseded(id string, proven []string) bool {
-	name := p.peers.Name(id)
-	if name == "" || p.rt.Config.ReplaceAfterChosen {
+	if p.rt.Config.ReplaceAfterChosen {
 		return false
 	}
-	namesakes := p.peers.Gossip.Select(func(m membership.Member) bool { return m.Name == name && peer.Up(m) })
-	if len(namesakes) != 1 {
-		return false
+	downtime := p.rt.Clock.Now() - p.absent[id].since
+	if _, seen := p.peers.Gossip.Member(id); !seen { // The node left before this process began to watch.
+		downtime = math.MaxInt64
 	}
-	namesake := namesakes[0]
-	// Gossip may notice the failure only after the namesake has joined.
-	appearedSince := p.age(namesake.ID) < p.rt.Clock.Now()-p.absent[id].since+peer.Probation
-	_, seen := p.peers.Gossip.Member(id) // Otherwise the node left before this process began to watch.
-	return (appearedSince || !seen) && namesake.Incarnation == 1 && slices.Contains(proven, namesake.ID)
+	return slices.Contains(proven, p.peers.Successor(id, downtime))
 }
 
 // endWait ends the wait for an absent node, also for later planners.
