@@ -2,6 +2,7 @@ package sweep
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -20,8 +21,7 @@ const (
 	maxRivalsAsked = 4
 	rivalPause     = time.Minute
 
-	rivalWarning = "loop %q differs between nodes (%s here; %s on %s), and both share one progress: " +
-		"finish the rollout, or give each its own name"
+	rivalWarning = "loop %q differs between nodes (%s here; %s on %s): finish the rollout, or give each its own name"
 )
 
 // scope describes where the loop runs.
@@ -52,29 +52,36 @@ func (w *worker) answerDeclaration(context.Context, string, []byte) ([]byte, err
 func (w *worker) watchRivals(ctx context.Context) {
 	for syncx.Sleep(ctx, rivalPause) {
 		peers := samplePeers(w.node, maxRivalsAsked)
-		declared := syncx.Map(peers, func(m node.Member) string { return w.askRival(ctx, m) })
+		declared := syncx.Map(peers, func(m node.Member) string { return w.askRival(ctx, m.ID, "") })
 		if at := slices.IndexFunc(declared, func(text string) bool { return text != "" }); at >= 0 {
 			w.followRival(ctx, peers[at], declared[at])
 		}
 	}
 }
 
-// followRival returns once the peer is no rival any more, or ctx ends.
+// followRival returns once the peer is no longer a rival, or ctx ends.
 func (w *worker) followRival(ctx context.Context, peer node.Member, declared string) {
 	defer w.warnings.end("rival")
-	for since := time.Now(); declared != ""; declared = w.askRival(ctx, peer) {
-		w.warnings.setIf(time.Since(since) >= base.RolloutTime, "rival", rivalWarning, w.Name, w.declaration(), declared, peer.Label())
-		syncx.Sleep(ctx, rivalPause)
+	since := time.Now()
+	for declared != "" && syncx.Sleep(ctx, rivalPause) {
+		declared = w.askRival(ctx, peer.ID, declared)
+		isLasting := declared != "" && time.Since(since) >= base.RolloutTime
+		w.warnings.setIf(isLasting, "rival", rivalWarning, w.Name, w.declaration(), declared, peer.Label())
 	}
 }
 
-// askRival returns the declaration of a rival. It returns "" if the peer agrees, does not run the loop, or is silent.
-func (w *worker) askRival(ctx context.Context, peer node.Member) string {
+// askRival returns the declaration of a rival, or "" if the peer agrees or does not run the loop. A peer that is alive but
+// does not answer keeps its previous declaration.
+func (w *worker) askRival(ctx context.Context, id, previous string) string {
 	ctx, cancel := context.WithTimeout(ctx, w.rt.Allow(scanTimeout))
 	defer cancel()
-	answer, err := w.node.Ask(ctx, peer.ID, loops.DeclarationTopic(w.Name), nil)
-	if err != nil || string(answer) == w.declaration() {
+	answer, err := w.node.Ask(ctx, id, loops.DeclarationTopic(w.Name), nil)
+	peer, _ := w.node.FindMember(id) // A forgotten member is not alive.
+	switch {
+	case peer.State != node.MemberAlive, errors.Is(err, node.ErrNotFound), string(answer) == w.declaration():
 		return ""
+	case err != nil:
+		return previous
 	}
 	return string(answer)
 }
