@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -16,7 +17,8 @@ const mib = 1 << 20
 type modelLog struct {
 	tail    *tail
 	state   uint64
-	entries []int // their sizes
+	step    uint64 // zero means 4 MiB
+	entries []int  // their sizes
 	bytes   int
 	refuses func() bool // the next snapshot; nil never does
 
@@ -30,7 +32,7 @@ func (l *modelLog) write(mibs, size int) (least, most int) {
 		l.tail.add(size)
 		l.entries, l.bytes = append(l.entries, size), l.bytes+size
 		most = max(most, l.bytes/mib)
-		keep, due := l.tail.snapshot(4*mib, func() uint64 { return l.state })
+		keep, due := l.tail.snapshot(cmp.Or(l.step, 4*mib), func() uint64 { return l.state })
 		l.unsaved += size
 		l.mostUnsaved = max(l.mostUnsaved, l.unsaved)
 		if !due || l.refuses != nil && l.refuses() {
@@ -56,10 +58,13 @@ func (l *modelLog) write(mibs, size int) (least, most int) {
 // See https://github.com/lni/dragonboat/issues/146.
 func TestTail_Plateau(t *testing.T) {
 	for state, want := range map[uint64]int{0: 32, 20: 32, 160: 160} {
-		l := &modelLog{tail: &tail{}, state: state * mib}
-		for _, size := range []int{1 << 10, mib, 1 << 10} {
-			if least, most := l.write(400, size); least != want || most != want+16 {
-				t.Errorf("state of %d MiB, entries of %d bytes: the log had %d to %d MiB, want %d to %d", state, size, least, most, want, want+16)
+		for _, shards := range []int{1, 16, 512} {
+			l := &modelLog{tail: &tail{}, state: state * mib, step: SnapshotStep(shards)}
+			for _, size := range []int{1 << 10, mib, 1 << 10} {
+				if least, most := l.write(400, size); least != want || most != want+16 {
+					t.Errorf("%d shards, state of %d MiB, entries of %d bytes: the log had %d to %d MiB, want %d to %d",
+						shards, state, size, least, most, want, want+16)
+				}
 			}
 		}
 	}

@@ -69,7 +69,7 @@ func (m *Monitor) CheckGate(ctx context.Context, p Probe) error {
 	}
 	g.awaited.Store(r.awaited)
 	if r.err != nil {
-		if r.awaited == nil { // The set is missing, so nothing else tells the peers of the wait.
+		if r.awaited == nil { // This node does not run the set, so nothing else tells the peers of the wait.
 			m.NoteUnready()
 		}
 		return r.err
@@ -84,7 +84,8 @@ func (m *Monitor) CheckGate(ctx context.Context, p Probe) error {
 }
 
 // PreviewGate returns what CheckGate would return for Startup, but passes no probe and excuses no set. A program
-// that has yet to run its sets would otherwise lose its gate to whoever asks first.
+// that has yet to run its sets would otherwise lose its gate to whoever asks first. Both functions share the time
+// at which work was first seen to be due, so that they stop waiting for that work together.
 func (m *Monitor) PreviewGate(ctx context.Context) error {
 	if m.gate.passed[Startup].Load() {
 		return nil
@@ -109,7 +110,7 @@ type gateResult struct {
 	isAlone bool   // the node need not wait, because no other node is ready
 }
 
-// judgeGate is the rule of CheckGate and PreviewGate.
+// judgeGate decides whether the node must wait, for CheckGate and PreviewGate.
 func (m *Monitor) judgeGate(ctx context.Context, a asker) (r gateResult) {
 	if m.rt.Config.IgnoreFailingWork || m.isRestart() {
 		return r
