@@ -40,11 +40,12 @@ func TestDashboard_FailingWork(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.want("GET ui/nodes", "", 200, node.UnfitWork.Describe())
 		s.want("GET ui/overview", "", 200, "node-2 is unfit for work")
-		s.want("GET ui/overview", "", 200, advice)
+		s.want("GET ui/overview", "", 200, "restart only that node with the previous release or a fix")
 
 		close(outage)
 		time.Sleep(time.Minute)
 		s.want("GET ui/overview", "", 200, "all shards of Own keep failing")
+		s.want("GET ui/overview", "", 200, advice)
 
 		c.Kill(1)
 		time.Sleep(15 * time.Second)

@@ -27,7 +27,8 @@ type startup struct {
 	Reason  string `json:"reason,omitempty"` // what the node is waiting for
 }
 
-// Readiness combines [node.Node.CheckStartup] of all running nodes. A node that does not answer is not ready.
+// Readiness combines [node.Node.CheckStartup] of all running nodes. A node that does not answer is not ready,
+// and neither is a node that is [node.UnfitWork].
 type Readiness struct {
 	Started bool   `json:"started"`          // every node that could be checked is ready
 	Reason  string `json:"reason,omitempty"` // what the least ready node is waiting for
@@ -43,7 +44,7 @@ type Readiness struct {
 }
 
 // Startup returns nil if the node that answers lets a rollout restart the next node, and otherwise says why not.
-// It can take 10 s; see [node.Node.CheckStartup].
+// It can take 10 s; see [node.Node.CheckStartup]. Unlike that probe, it also fails while the node is [node.UnfitWork].
 func (c *Client) Startup(ctx context.Context) error {
 	s, err := get[startup](ctx, c, "startup", nil)
 	if err == nil && !s.Started {
@@ -73,7 +74,19 @@ func (c *call) startup() (startup, error) {
 	if err := c.node.CheckStartup(c.ctx()); err != nil {
 		return startup{Reason: c.disclose(err.Error())}, nil
 	}
+	if reason := whyBroken(c.node.Unfit()); reason != "" {
+		return startup{Reason: reason}, nil
+	}
 	return startup{Started: true}, nil
+}
+
+// whyBroken returns a reason if a node holds a rollout up although its probes have passed. For example, a release
+// can break the function of a loop whose next round was not due yet.
+func whyBroken(unfit node.UnfitReason) string {
+	if unfit != node.UnfitWork {
+		return ""
+	}
+	return unfit.Describe()
 }
 
 func (c *call) disclosedReadiness() (Readiness, error) {
@@ -94,7 +107,7 @@ func (c *call) readiness(ctx context.Context) (Readiness, error) {
 		ctx, cancel := context.WithTimeout(ctx, bridge.Allow(c.node, readinessPatience))
 		defer cancel()
 		r := readinessOf(syncx.Map(members, func(m node.MemberHealth) nodeReadiness {
-			stage, reason := c.askStage(ctx, m.ID)
+			stage, reason := c.askStage(ctx, m.Member)
 			return nodeReadiness{m.ID, m.Label(), stage, reason}
 		}))
 		for _, m := range h.Members {
@@ -107,17 +120,23 @@ func (c *call) readiness(ctx context.Context) (Readiness, error) {
 	})
 }
 
-func (c *call) askStage(ctx context.Context, id string) (_ startupStage, reason string) {
+func (c *call) askStage(ctx context.Context, m node.Member) (_ startupStage, reason string) {
 	var s bridge.Startup
-	answer, err := c.node.Ask(ctx, id, bridge.StartupTopic, nil)
+	answer, err := c.node.Ask(ctx, m.ID, bridge.StartupTopic, nil)
+	if err == nil {
+		err = json.Unmarshal(answer, &s)
+	}
 	isOld := errors.Is(err, node.ErrNotFound)
-	record, _ := bridge.Of(c.node).Gossip.Member(id)
+	record, _ := bridge.Of(c.node).Gossip.Member(m.ID)
+	broken := whyBroken(m.Unfit)
 	switch {
 	case isOld && record.Waiting:
 		return stageAwaitingWork, "its readiness probe has not passed yet"
+	case broken != "": // The gate's reason names the work.
+		return stageAwaitingWork, cmp.Or(s.Reason, broken)
 	case isOld: // Gossip says the same of a broken release that nothing probes.
 		return stageUnchecked, ""
-	case err != nil || json.Unmarshal(answer, &s) != nil:
+	case err != nil:
 		return stageSilent, "it does not answer"
 	case s.AwaitsWork:
 		return stageAwaitingWork, s.Reason

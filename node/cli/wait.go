@@ -31,9 +31,9 @@ func (a *app) waitCommand() *cobra.Command {
 has to move. After a restart, point --url at the restarted node. A node that does
 not answer yet is tried again. Without --timeout, the command waits indefinitely.
 
-The command also waits until the node's tasks and callbacks work, if they work
-on a peer. Work that fails on other nodes does not delay it, so that a fix can
-be rolled out.
+The command also waits until the node's loops, tasks and callbacks work, if they
+work on a peer. Work that fails on other nodes does not delay it, so that a fix
+can be rolled out.
 
 If --url has several nodes, each of them that answers must have caught up.`,
 		ValidArgsFunction: cobra.NoFileCompletions,

@@ -8,14 +8,17 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
+	"github.com/oarlock/oarlock/node/sweep"
 )
 
 // The command status names a node with a broken release, whichever node it asks. The command wait judges
@@ -62,5 +65,48 @@ func TestWait_BrokenReleaseOnOtherNode(t *testing.T) {
 		if out, err := execute(t, c.Node(2), "wait", "--timeout=1m"); err != nil {
 			t.Errorf("after the rollback: got %q, %v, want success", out, err)
 		}
+	})
+}
+
+// A release breaks only the function of a scheduled loop, so its process is ready until the next round.
+func TestWait_ReleaseFailsInNextRound(t *testing.T) {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt) // The runtime's goroutine for signals must begin outside the bubble.
+	signal.Stop(signals)
+	harness.Run(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
+		start := func(i int, result error) {
+			l := sweep.Loop{Name: "invoices", Schedule: cron.Every(time.Minute)}
+			l.Keys = func(context.Context) (keys []string, _ error) {
+				for i := range 200 {
+					keys = append(keys, strconv.Itoa(i))
+				}
+				return keys, nil
+			}
+			l.Do = func(context.Context, sweep.Part, string) error { return result }
+			go l.Run(t.Context(), c.Node(i)) // Stops with the node.
+		}
+		deploy := func(result error) {
+			c.Shutdown(2)
+			c.Restart(2)
+			start(2, result)
+			wantOutput(t, c.Node(2), "Healthy", "wait", "--timeout=20s")
+		}
+		for i := range 3 {
+			start(i, nil)
+		}
+		time.Sleep(65 * time.Second)
+		deploy(errors.New("wrong password"))
+		c.Await("the node is unfit", func() bool { return c.Node(2).Unfit() == node.UnfitWork })
+		time.Sleep(time.Second)
+
+		reason := node.UnfitWork.Describe()
+		for _, n := range c.Nodes() {
+			wantOutput(t, n, "Do not restart a running node now: node node-2 is not ready: "+reason, "status")
+		}
+		wantOutput(t, c.Node(2), "gave up waiting: "+reason, "wait", "--timeout=3s")
+		wantOutput(t, c.Node(0), "Degraded", "wait", "--timeout=3s") // The rollback of a second node could go on.
+		deploy(nil)
+		time.Sleep(time.Second)
+		wantOutput(t, c.Node(0), "One node may be restarted now", "status")
 	})
 }
