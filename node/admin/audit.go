@@ -36,6 +36,9 @@ func (c *call) record(rt route, err error) {
 	if rt.hasBody {
 		attrs = append(attrs, "bytes", len(c.body))
 	}
+	if len(c.bodyKeys) > 0 {
+		attrs = append(attrs, "keys", fmt.Sprintf("%.*s", maxAuditedQuery, fmt.Sprintf("%q", c.bodyKeys)))
+	}
 	log := cmp.Or(c.audit, slog.Default())
 	if err != nil {
 		e := errorOf(err)

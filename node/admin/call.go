@@ -34,6 +34,8 @@ type call struct {
 	formErr error
 	written node.Revision // of a put, for the receipt
 
+	bodyKeys []string // for the audit log
+
 	editor *recordEditor // the page's record, whose refusal a report need not ask for again
 
 	seenHealth *node.Health // see clusterHealth

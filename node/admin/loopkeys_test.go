@@ -226,3 +226,24 @@ func TestLoopKeys_Many(t *testing.T) {
 		}
 	})
 }
+
+// The audit log says whose rounds were dropped, and a round has one duration.
+func TestLoopKeys_DropIsAudited(t *testing.T) {
+	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
+		s, ctx := serve(t, c.Node(0), tokens()), t.Context()
+		declined := errors.New("declined")
+		b := startBilling(ctx, c, map[string]error{"acme": declined, "a\nb": declined, "good": nil})
+		time.Sleep(time.Until(b.first.Add(35 * time.Second)))
+		if err := s.DropLoopDebts(ctx, "invoices", b.first, "acme", "a\nb"); err != nil {
+			t.Fatal(err)
+		}
+		if got, want := s.audit.String(), `keys="[\"acme\" \"a\\nb\"]"`; !strings.Contains(got, want) {
+			t.Errorf("got the audit log %s, want %s", got, want)
+		}
+		time.Sleep(5 * time.Second)
+		l := must(s.Loop(ctx, "invoices"))
+		if len(l.Rounds) != 1 || l.Took != l.Rounds[0].Took() || !l.FinishedAt.Equal(l.Rounds[0].Ended) {
+			t.Errorf("got %+v, want the times of the history for the finished round", l)
+		}
+	})
+}

@@ -91,6 +91,7 @@ func TestLoops_DebtsThroughRebuild(t *testing.T) {
 		wantOutput(t, rebuilt, "Asked invoices", "loops", "drop", "invoices", night("2"), "gone")
 		start(rebuilt, true)
 		time.Sleep(10 * time.Second)
+		wantOutput(t, rebuilt, `"bda" owes no round`, "loops", "drop", "invoices", night("2"), "bad", "bda")
 		wantOutput(t, rebuilt, "State:    paused", "loops", "show", "invoices")
 		wantOutput(t, rebuilt, "Failing:  2 keys", "loops", "show", "invoices")
 		wantOutput(t, rebuilt, "bad  2     "+night("1")+"  "+night("2")+"  -     declined", "loops", "failing", "invoices", "BA")
@@ -104,6 +105,7 @@ func TestLoops_DebtsThroughRebuild(t *testing.T) {
 		time.Sleep(time.Second)
 		wantOutput(t, rebuilt, "Resumed", "loops", "resume", "invoices")
 		time.Sleep(10 * time.Second)
+		wantOutput(t, rebuilt, "No key is failing", "loops", "failing", "invoices")
 		mu.Lock()
 		defer mu.Unlock()
 		if diff := cmp.Diff(map[string]string{"good": "121", "bad": "2", odd: "2"}, got); diff != "" {
