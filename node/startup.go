@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -72,7 +73,7 @@ func (n *Node) previewStartup(ctx context.Context) bridge.Startup {
 		}
 		n.hasJoined.Store(true)
 	}
-	if err := n.net.fitness.Work.PreviewGate(ctx); err != nil {
+	if err := cmp.Or(n.net.fitness.Work.PreviewGate(ctx), n.net.fitness.Work.CheckBlame()); err != nil {
 		return bridge.Startup{Reason: err.Error(), AwaitsWork: true}
 	}
 	return bridge.Startup{}

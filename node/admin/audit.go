@@ -37,7 +37,7 @@ func (c *call) record(rt route, err error) {
 		attrs = append(attrs, "bytes", len(c.body))
 	}
 	if len(c.bodyKeys) > 0 {
-		attrs = append(attrs, "keys", fmt.Sprintf("%.*s", maxAuditedQuery, fmt.Sprintf("%q", c.bodyKeys)))
+		attrs = append(attrs, "count", len(c.bodyKeys), "keys", fmt.Sprintf("%.*s", maxAuditedQuery, fmt.Sprintf("%q", c.bodyKeys)))
 	}
 	log := cmp.Or(c.audit, slog.Default())
 	if err != nil {

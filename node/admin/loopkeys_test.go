@@ -237,7 +237,7 @@ func TestLoopKeys_DropIsAudited(t *testing.T) {
 		if err := s.DropLoopDebts(ctx, "invoices", b.first, "acme", "a\nb"); err != nil {
 			t.Fatal(err)
 		}
-		if got, want := s.audit.String(), `keys="[\"acme\" \"a\\nb\"]"`; !strings.Contains(got, want) {
+		if got, want := s.audit.String(), `count=2 keys="[\"acme\" \"a\\nb\"]"`; !strings.Contains(got, want) {
 			t.Errorf("got the audit log %s, want %s", got, want)
 		}
 		time.Sleep(5 * time.Second)

@@ -27,8 +27,7 @@ type startup struct {
 	Reason  string `json:"reason,omitempty"` // what the node is waiting for
 }
 
-// Readiness combines [node.Node.CheckStartup] of all running nodes. A node that does not answer is not ready,
-// and neither is a node that is [node.UnfitWork].
+// Readiness combines [Client.Startup] of all running nodes. A node that does not answer is not ready.
 type Readiness struct {
 	Started bool   `json:"started"`          // every node that could be checked is ready
 	Reason  string `json:"reason,omitempty"` // what the least ready node is waiting for
@@ -44,7 +43,8 @@ type Readiness struct {
 }
 
 // Startup returns nil if the node that answers lets a rollout restart the next node, and otherwise says why not.
-// It can take 10 s; see [node.Node.CheckStartup]. Unlike that probe, it also fails while the node is [node.UnfitWork].
+// It can take 10 s; see [node.Node.CheckStartup]. Unlike that probe, it also fails if work has failed on the node
+// after its start, while the same work succeeds on other nodes.
 func (c *Client) Startup(ctx context.Context) error {
 	s, err := get[startup](ctx, c, "startup", nil)
 	if err == nil && !s.Started {
@@ -71,22 +71,14 @@ func (r Readiness) err() error {
 }
 
 func (c *call) startup() (startup, error) {
-	if err := c.node.CheckStartup(c.ctx()); err != nil {
+	err := c.node.CheckStartup(c.ctx())
+	if err == nil {
+		err = bridge.Of(c.node).Work.CheckBlame()
+	}
+	if err != nil {
 		return startup{Reason: c.disclose(err.Error())}, nil
 	}
-	if reason := whyBroken(c.node.Unfit()); reason != "" {
-		return startup{Reason: reason}, nil
-	}
 	return startup{Started: true}, nil
-}
-
-// whyBroken returns a reason if a node holds a rollout up although its probes have passed. For example, a release
-// can break the function of a loop whose next round was not due yet.
-func whyBroken(unfit node.UnfitReason) string {
-	if unfit != node.UnfitWork {
-		return ""
-	}
-	return unfit.Describe()
 }
 
 func (c *call) disclosedReadiness() (Readiness, error) {
@@ -107,7 +99,7 @@ func (c *call) readiness(ctx context.Context) (Readiness, error) {
 		ctx, cancel := context.WithTimeout(ctx, bridge.Allow(c.node, readinessPatience))
 		defer cancel()
 		r := readinessOf(syncx.Map(members, func(m node.MemberHealth) nodeReadiness {
-			stage, reason := c.askStage(ctx, m.Member)
+			stage, reason := c.askStage(ctx, m.ID)
 			return nodeReadiness{m.ID, m.Label(), stage, reason}
 		}))
 		for _, m := range h.Members {
@@ -120,23 +112,17 @@ func (c *call) readiness(ctx context.Context) (Readiness, error) {
 	})
 }
 
-func (c *call) askStage(ctx context.Context, m node.Member) (_ startupStage, reason string) {
+func (c *call) askStage(ctx context.Context, id string) (_ startupStage, reason string) {
 	var s bridge.Startup
-	answer, err := c.node.Ask(ctx, m.ID, bridge.StartupTopic, nil)
-	if err == nil {
-		err = json.Unmarshal(answer, &s)
-	}
+	answer, err := c.node.Ask(ctx, id, bridge.StartupTopic, nil)
 	isOld := errors.Is(err, node.ErrNotFound)
-	record, _ := bridge.Of(c.node).Gossip.Member(m.ID)
-	broken := whyBroken(m.Unfit)
+	record, _ := bridge.Of(c.node).Gossip.Member(id)
 	switch {
 	case isOld && record.Waiting:
 		return stageAwaitingWork, "its readiness probe has not passed yet"
-	case broken != "": // The gate's reason names the work.
-		return stageAwaitingWork, cmp.Or(s.Reason, broken)
 	case isOld: // Gossip says the same of a broken release that nothing probes.
 		return stageUnchecked, ""
-	case err != nil:
+	case err != nil || json.Unmarshal(answer, &s) != nil:
 		return stageSilent, "it does not answer"
 	case s.AwaitsWork:
 		return stageAwaitingWork, s.Reason

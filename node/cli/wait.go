@@ -35,7 +35,8 @@ The command also waits until the node's loops, tasks and callbacks work, if they
 work on a peer. Work that fails on other nodes does not delay it, so that a fix
 can be rolled out.
 
-If --url has several nodes, each of them that answers must have caught up.`,
+If --url has several nodes, each of them that answers must have caught up, and
+its work must succeed. So give only the restarted node during a rollback.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}, func(r *run) error {
 		if err := r.connect(); err != nil {

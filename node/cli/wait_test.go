@@ -75,9 +75,9 @@ func TestWait_ReleaseFailsInNextRound(t *testing.T) {
 	signal.Stop(signals)
 	harness.Run(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
 		start := func(i int, result error) {
-			l := sweep.Loop{Name: "invoices", Schedule: cron.Every(time.Minute)}
+			l := sweep.Loop{Name: "invoices", Schedule: cron.Every(2 * time.Minute)}
 			l.Keys = func(context.Context) (keys []string, _ error) {
-				for i := range 200 {
+				for i := range 20 {
 					keys = append(keys, strconv.Itoa(i))
 				}
 				return keys, nil
@@ -94,17 +94,22 @@ func TestWait_ReleaseFailsInNextRound(t *testing.T) {
 		for i := range 3 {
 			start(i, nil)
 		}
-		time.Sleep(65 * time.Second)
+		time.Sleep(125 * time.Second)
 		deploy(errors.New("wrong password"))
 		c.Await("the node is unfit", func() bool { return c.Node(2).Unfit() == node.UnfitWork })
-		time.Sleep(time.Second)
-
-		reason := node.UnfitWork.Describe()
-		for _, n := range c.Nodes() {
-			wantOutput(t, n, "Do not restart a running node now: node node-2 is not ready: "+reason, "status")
+		wantHalt := func() {
+			t.Helper()
+			const reason = `loop "invoices" has failed on this node, and works on other nodes`
+			time.Sleep(time.Second)
+			for _, n := range c.Nodes() {
+				wantOutput(t, n, "Do not restart a running node now: node node-2 is not ready: "+reason, "status")
+			}
+			wantOutput(t, c.Node(2), "gave up waiting: "+reason, "wait", "--timeout=3s")
+			wantOutput(t, c.Node(0), "1 node may fail", "wait", "--timeout=3s") // The rollback of a second node could go on.
 		}
-		wantOutput(t, c.Node(2), "gave up waiting: "+reason, "wait", "--timeout=3s")
-		wantOutput(t, c.Node(0), "Degraded", "wait", "--timeout=3s") // The rollback of a second node could go on.
+		wantHalt()
+		c.Await("a trial between rounds has seen no failure", func() bool { return c.Node(2).Unfit() == "" })
+		wantHalt()
 		deploy(nil)
 		time.Sleep(time.Second)
 		wantOutput(t, c.Node(0), "One node may be restarted now", "status")

@@ -93,6 +93,20 @@ func (m *Monitor) PreviewGate(ctx context.Context) error {
 	return m.judgeGate(ctx, byPreview).err
 }
 
+// CheckBlame returns an error while some set is known to fail only on this node. It halts a rollout that has got past the
+// probes, for example because no round of a loop was due.
+func (m *Monitor) CheckBlame() error {
+	for _, s := range m.allSets() {
+		j := s.judge.Load()
+		// Between rounds, a loop's trial calls nothing. The node then becomes fit again without any success.
+		isUnproven := s.name.Kind == base.WorkLoop && j.convicted && !s.worked.Load()
+		if j.unfit || isUnproven {
+			return fmt.Errorf("%v has failed on this node, and works on other nodes", s.name)
+		}
+	}
+	return nil
+}
+
 // An asker selects one of Set.searches. A search takes several calls in a large cluster, and only the last call
 // learns the result. With one search, an open dashboard could therefore take each result from the probes.
 type asker uint8

@@ -97,6 +97,7 @@ type judge struct {
 	// blamed means that the node has been unfit, or has had many failing keys. blameless means that it has had
 	// only a few keys, which fail on other nodes too. Neither is ever reset.
 	blamed, blameless bool
+	convicted         bool // the node has been unfit; it is never reset
 
 	witnessed   time.Time // since when most keys fail beside a witness, or zero
 	move        move      // of the latest comparison
@@ -259,7 +260,7 @@ func (j *judge) convict(e evidence) {
 	if delay := e.peers.startDelay(); delay > 0 {
 		j.trials.allow(j.move.failedFor + delay)
 	}
-	j.unfit, j.blamed = true, true
+	j.unfit, j.blamed, j.convicted = true, true, true
 	j.beginRest(e.now)
 }
 
