@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -97,9 +98,9 @@ func TestWait_ReleaseFailsInNextRound(t *testing.T) {
 		time.Sleep(125 * time.Second)
 		deploy(errors.New("wrong password"))
 		c.Await("the node is unfit", func() bool { return c.Node(2).Unfit() == node.UnfitWork })
-		wantHalt := func() {
+		wantHalt := func(detail string) {
 			t.Helper()
-			const reason = `loop "invoices" has failed on this node, and works on other nodes`
+			reason := `loop "invoices" has failed on this node, and ` + detail
 			time.Sleep(time.Second)
 			for _, n := range c.Nodes() {
 				wantOutput(t, n, "Do not restart a running node now: node node-2 is not ready: "+reason, "status")
@@ -107,11 +108,45 @@ func TestWait_ReleaseFailsInNextRound(t *testing.T) {
 			wantOutput(t, c.Node(2), "gave up waiting: "+reason, "wait", "--timeout=3s")
 			wantOutput(t, c.Node(0), "1 node may fail", "wait", "--timeout=3s") // The rollback of a second node could go on.
 		}
-		wantHalt()
+		wantHalt("works on other nodes")
 		c.Await("a trial between rounds has seen no failure", func() bool { return c.Node(2).Unfit() == "" })
-		wantHalt()
+		wantHalt("has not worked here yet")
 		deploy(nil)
 		time.Sleep(time.Second)
 		wantOutput(t, c.Node(0), "One node may be restarted now", "status")
+	})
+}
+
+// A trial between rounds does test the listing, so the repair of a listing ends the wait before the next round.
+func TestWait_ListingIsRepaired(t *testing.T) {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt) // The runtime's goroutine for signals must begin outside the bubble.
+	signal.Stop(signals)
+	harness.Run(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
+		var lacksGrant atomic.Bool
+		start := func(i int) {
+			l := sweep.Loop{Name: "invoices", Schedule: cron.Daily(0, 1, time.UTC)}
+			l.Keys = func(context.Context) ([]string, error) {
+				if i == 2 && lacksGrant.Load() {
+					return nil, errors.New("permission denied")
+				}
+				return strings.Split("abcdefghijklmnopqrstuvwxyz", ""), nil
+			}
+			l.Do = func(context.Context, sweep.Part, string) error { return nil }
+			go l.Run(t.Context(), c.Node(i)) // Stops with the node.
+		}
+		for i := range 3 {
+			start(i)
+		}
+		time.Sleep(65 * time.Second)
+		lacksGrant.Store(true)
+		c.Shutdown(2)
+		c.Restart(2)
+		start(2)
+		c.Await("the node is unfit", func() bool { return c.Node(2).Unfit() == node.UnfitWork })
+		lacksGrant.Store(false)
+		c.Await("the node is fit", func() bool { return c.Node(2).Unfit() == "" })
+		time.Sleep(time.Second)
+		wantOutput(t, c.Node(2), "Healthy", "wait", "--timeout=20s")
 	})
 }

@@ -98,10 +98,12 @@ func (m *Monitor) PreviewGate(ctx context.Context) error {
 func (m *Monitor) CheckBlame() error {
 	for _, s := range m.allSets() {
 		j := s.judge.Load()
-		// Between rounds, a loop's trial calls nothing. The node then becomes fit again without any success.
-		isUnproven := s.name.Kind == base.WorkLoop && j.convicted && !s.worked.Load()
-		if j.unfit || isUnproven {
+		if j.unfit {
 			return fmt.Errorf("%v has failed on this node, and works on other nodes", s.name)
+		}
+		// Between rounds, a loop's trial lists keys but calls nothing. The node then becomes fit without a successful call.
+		if j.convicted && s.callFailed.Load() && !s.worked.Load() {
+			return fmt.Errorf("%v has failed on this node, and has not worked here yet: wait for its next round, or restart the node", s.name)
 		}
 	}
 	return nil

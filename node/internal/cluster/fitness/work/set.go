@@ -44,16 +44,17 @@ func (n Name) String() string {
 // A Set is this node's part of a task set, of a loop, of the callbacks of a pool, or of those of Own. It is safe for
 // concurrent use.
 type Set struct {
-	monitor  *Monitor
-	name     Name
-	group    Group
-	created  time.Time
-	loaded   func() int // see Monitor.Join
-	failed   chan struct{}
-	judge    atomic.Pointer[judge]     // only run stores it
-	worked   atomic.Bool               // see hasWorked
-	excused  atomic.Bool               // a probe has found that the set works on no peer
-	searches [2]atomic.Pointer[search] // by asker
+	monitor    *Monitor
+	name       Name
+	group      Group
+	created    time.Time
+	loaded     func() int // see Monitor.Join
+	failed     chan struct{}
+	judge      atomic.Pointer[judge]     // only run stores it
+	worked     atomic.Bool               // see hasWorked
+	callFailed atomic.Bool               // see NoteFailedCall
+	excused    atomic.Bool               // a probe has found that the set works on no peer
+	searches   [2]atomic.Pointer[search] // by asker
 
 	users int // guarded by monitor.mu
 	stop  context.CancelFunc
