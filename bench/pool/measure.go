@@ -223,11 +223,14 @@ func (r *run) roll(ctx context.Context) error {
 	defer c.finish()
 	for _, p := range up(r.workers, r.replicas) {
 		serves := p.works()
-		if err := p.tell(orderShutdown); err != nil {
+		if err := p.tell(orderHandOver); err != nil {
 			return err
 		}
-		if serves {
+		if serves { // This is the order of docs/shutdown.md. A closed node refuses every request.
 			c.remove(p.HTTP)
+		}
+		if err := p.tell(orderShutdown); err != nil {
+			return err
 		}
 		p.exit()
 		if err := p.start(ctx); err != nil {
