@@ -9,8 +9,18 @@
 //
 // Each seed runs in a new process, which finds the seed in the environment variable OARLOCK_SEED. A
 // seed that fails, or that is the only one, runs twice to check that its schedule repeats. The exit
-// status is 1 if a seed failed, and 2 if the tests could not be run. docs/testing.md lists what a seed
-// does not control.
+// status is 1 if a seed failed, and 2 if the tests could not be run.
+//
+// # Limits
+//
+//   - The seed does not control code outside synctest.Test, files, real sockets, real time, finalizers, weak
+//     pointers, or the order of a built-in map with more than 896 pointers as keys.
+//   - Goroutines switch only when they block, yield, or lock a mutex in your module or in oarlock, and never
+//     between atomic operations.
+//   - A sync.Map keeps keys with pointers in one list. Their order is the same for every seed, and many such keys
+//     are slow.
+//   - Flags of the test binary in GOFLAGS, such as -short, have no effect.
+//   - A goroutine that computes for over ten seconds without blocking fails the test.
 //
 // # How it works
 //
