@@ -76,9 +76,12 @@ func (w *worker) askRival(ctx context.Context, id, previous string) string {
 	ctx, cancel := context.WithTimeout(ctx, w.rt.Allow(scanTimeout))
 	defer cancel()
 	answer, err := w.node.Ask(ctx, id, loops.DeclarationTopic(w.Name), nil)
+	if errors.Is(err, node.ErrNotFound) || string(answer) == w.declaration() {
+		return ""
+	}
 	peer, _ := w.node.FindMember(id) // A forgotten member is not alive.
 	switch {
-	case peer.State != node.MemberAlive, errors.Is(err, node.ErrNotFound), string(answer) == w.declaration():
+	case peer.State != node.MemberAlive:
 		return ""
 	case err != nil:
 		return previous
