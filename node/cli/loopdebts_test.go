@@ -34,6 +34,13 @@ func (p inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 	return recorder.Result(), nil
 }
 
+// startSignalLoop starts the runtime's goroutine for signals, which must begin outside a bubble.
+func startSignalLoop() {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt)
+	signal.Stop(signals)
+}
+
 // wantOutput runs a command against a node, and checks a part of its output or its error.
 func wantOutput(t *testing.T, n *node.Node, want string, args ...string) {
 	t.Helper()
@@ -55,9 +62,7 @@ func wantOutput(t *testing.T, n *node.Node, want string, args ...string) {
 
 // A rebuilt cluster has a loop's debts, history and pause. An operator then drops and repeats rounds of single keys.
 func TestLoops_DebtsThroughRebuild(t *testing.T) {
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, os.Interrupt) // The runtime's goroutine for signals must begin outside the bubble.
-	signal.Stop(signals)
+	startSignalLoop()
 	file := filepath.Join(t.TempDir(), "data.json")
 	const odd = "-a b\n\xff"
 	night := func(n string) string { return "2000-01-01T00:0" + n + ":00Z" }

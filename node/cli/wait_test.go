@@ -6,8 +6,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"os"
-	"os/signal"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -25,9 +23,7 @@ import (
 // The command status names a node with a broken release, whichever node it asks. The command wait judges
 // only the node that it asks, so that a script can roll back several nodes.
 func TestWait_BrokenReleaseOnOtherNode(t *testing.T) {
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, os.Interrupt) // The runtime's goroutine for signals must begin outside the bubble.
-	signal.Stop(signals)
+	startSignalLoop()
 	execute := func(t *testing.T, n *node.Node, args ...string) (string, error) {
 		cmd := New(&Options{URL: "http://localhost", HTTP: &http.Client{Transport: inProcess{admin.Handler(n, nil)}}})
 		var out strings.Builder
@@ -71,9 +67,7 @@ func TestWait_BrokenReleaseOnOtherNode(t *testing.T) {
 
 // A release breaks only the function of a scheduled loop, so its process is ready until the next round.
 func TestWait_ReleaseFailsInNextRound(t *testing.T) {
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, os.Interrupt) // The runtime's goroutine for signals must begin outside the bubble.
-	signal.Stop(signals)
+	startSignalLoop()
 	harness.Run(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
 		start := func(i int, result error) {
 			l := sweep.Loop{Name: "invoices", Schedule: cron.Every(2 * time.Minute)}
@@ -119,9 +113,7 @@ func TestWait_ReleaseFailsInNextRound(t *testing.T) {
 
 // A trial between rounds does test the listing, so the repair of a listing ends the wait before the next round.
 func TestWait_ListingIsRepaired(t *testing.T) {
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, os.Interrupt) // The runtime's goroutine for signals must begin outside the bubble.
-	signal.Stop(signals)
+	startSignalLoop()
 	harness.Run(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
 		var lacksGrant atomic.Bool
 		start := func(i int) {

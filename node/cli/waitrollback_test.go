@@ -6,8 +6,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"os"
-	"os/signal"
 	"strings"
 	"testing"
 	"time"
@@ -20,9 +18,7 @@ import (
 
 // A script that waits for each restarted node can roll back a release that has broken two nodes.
 func TestWait_RollbackOfTwoNodes(t *testing.T) {
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, os.Interrupt) // The runtime's goroutine for signals must begin outside the bubble.
-	signal.Stop(signals)
+	startSignalLoop()
 	harness.Run(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
 		work := func(ctx context.Context, _ node.Ownership) error {
 			<-ctx.Done()

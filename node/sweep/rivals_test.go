@@ -5,7 +5,6 @@ package sweep_test
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -50,12 +49,9 @@ func runEmpty(ctx context.Context, n *node.Node, l sweep.Loop) {
 
 func wantWarning(t *testing.T, n *node.Node, text string, want bool) {
 	t.Helper()
-	health, err := n.Health(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := slices.ContainsFunc(health.Warnings, func(w string) bool { return strings.Contains(w, text) }); got != want {
-		t.Errorf("at %v, the warnings %q contain %q: got %v, want %v", time.Now().UTC(), health.Warnings, text, got, want)
+	warnings := harness.Warnings(t, n)
+	if got := strings.Contains(warnings, text); got != want {
+		t.Errorf("at %v, the warnings %q contain %q: got %v, want %v", time.Now().UTC(), warnings, text, got, want)
 	}
 }
 
