@@ -111,11 +111,11 @@ func (c *call) pageOfLoopKeys(name string) (Page[loopKey], error) {
 		return q.listing().page(&lasting)
 	})
 	stored := page.Items
-	inquiry := &looppb.Inquiry{}
+	var keys []string
 	for _, k := range stored {
-		inquiry.Keys = append(inquiry.Keys, []byte(k.Key))
+		keys = append(keys, string(k.Key))
 	}
-	held := loops.AskHolders(c.ctx(), c.node, name, inquiry)
+	held := loops.AskHolders(c.ctx(), c.node, name, keys...)
 	page.Items = []loopKey{}
 	for _, k := range stored {
 		if d := held[string(k.Key)]; d == nil {
@@ -130,11 +130,11 @@ func (c *call) pageOfLoopKeys(name string) (Page[loopKey], error) {
 
 // describeFailures adds what the holders know to the failing keys that the positions name.
 func (c *call) describeFailures(s loops.Summary) []LoopFailure {
-	inquiry := &looppb.Inquiry{}
+	var keys []string
 	for _, f := range s.Failures {
-		inquiry.Keys = append(inquiry.Keys, []byte(f.Key))
+		keys = append(keys, f.Key)
 	}
-	held := loops.AskHolders(c.ctx(), c.node, s.Name, inquiry)
+	held := loops.AskHolders(c.ctx(), c.node, s.Name, keys...)
 	failures := []LoopFailure{}
 	for _, f := range s.Failures {
 		if d := held[f.Key]; d.GetOwed() > 0 {

@@ -89,5 +89,5 @@ func (c *call) heldKey(loop string) (*looppb.Debtor, error) {
 	if err != nil {
 		return nil, err
 	}
-	return loops.AskHolders(c.ctx(), c.node, loop, &looppb.Inquiry{Keys: [][]byte{[]byte(key)}})[key], nil
+	return loops.AskHolders(c.ctx(), c.node, loop, key)[key], nil
 }

@@ -85,7 +85,15 @@ func DebtorKey(ctx context.Context, s *node.Shard, loop, name string) (string, e
 
 // AskHolders returns what the holders know of keys. The result lacks a key whose holder has not answered. A key that owes
 // nothing has an empty Debtor.
-func AskHolders(ctx context.Context, n *node.Node, loop string, q *looppb.Inquiry) map[string]*looppb.Debtor {
+func AskHolders(ctx context.Context, n *node.Node, loop string, keys ...string) map[string]*looppb.Debtor {
+	q := &looppb.Inquiry{}
+	for _, key := range keys {
+		q.Keys = append(q.Keys, []byte(key))
+	}
+	return inquire(ctx, n, loop, q)
+}
+
+func inquire(ctx context.Context, n *node.Node, loop string, q *looppb.Inquiry) map[string]*looppb.Debtor {
 	if len(q.Keys) == 0 {
 		return nil
 	}
@@ -116,7 +124,7 @@ func Retry(ctx context.Context, n *node.Node, name, key string) error {
 		if err := checkKeys([]string{key}); err != nil {
 			return err
 		}
-		switch d := AskHolders(ctx, n, name, &looppb.Inquiry{Keys: [][]byte{[]byte(key)}, Retry: true})[key]; {
+		switch d := inquire(ctx, n, name, &looppb.Inquiry{Keys: [][]byte{[]byte(key)}, Retry: true})[key]; {
 		case d == nil:
 			if _, err := readView(ctx, n, name); err != nil {
 				return err
