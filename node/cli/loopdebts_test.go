@@ -97,6 +97,7 @@ func TestLoops_DebtsThroughRebuild(t *testing.T) {
 		start(rebuilt, true)
 		time.Sleep(10 * time.Second)
 		wantOutput(t, rebuilt, `"bda" owes no round`, "loops", "drop", "invoices", night("2"), "bad", "bda")
+		wantOutput(t, rebuilt, `"bad" owes no round up to `+night("0"), "loops", "drop", "invoices", night("0"), "bad")
 		wantOutput(t, rebuilt, "State:    paused", "loops", "show", "invoices")
 		wantOutput(t, rebuilt, "Failing:  2 keys", "loops", "show", "invoices")
 		wantOutput(t, rebuilt, "bad  2     "+night("1")+"  "+night("2")+"  -     declined", "loops", "failing", "invoices", "BA")
