@@ -18,7 +18,7 @@ import (
 //
 //	/livez     200, or 503 if the node has failed or was removed
 //	/readyz    200 if the node belongs to a cluster and its replicas have caught up
-//	/startupz  200 once this node's start allows a rollout to restart the next node
+//	/startupz  200 once this node has caught up, and the cluster can spare the next node
 //	/status    Status as JSON, with Stats under "stats" and durations in nanoseconds
 //
 // A probe that fails responds with 503 and the reason. The handler has no access control, so it

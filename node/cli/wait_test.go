@@ -68,6 +68,12 @@ func TestWait_BrokenReleaseOnOtherNode(t *testing.T) {
 // A release breaks only the function of a scheduled loop, so its process is ready until the next round.
 func TestWait_ReleaseFailsInNextRound(t *testing.T) {
 	startSignalLoop()
+	t.Run("Error", func(t *testing.T) { wantHaltAfterRound(t, errors.New("wrong password")) })
+	t.Run("Later", func(t *testing.T) { wantHaltAfterRound(t, sweep.Later(time.Second, errors.New("no connection"))) })
+}
+
+// wantHaltAfterRound deploys a release whose Do returns the given result for every key.
+func wantHaltAfterRound(t *testing.T, broken error) {
 	harness.Run(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
 		start := func(i int, result error) {
 			l := sweep.Loop{Name: "invoices", Schedule: cron.Every(2 * time.Minute)}
@@ -90,7 +96,7 @@ func TestWait_ReleaseFailsInNextRound(t *testing.T) {
 			start(i, nil)
 		}
 		time.Sleep(125 * time.Second)
-		deploy(errors.New("wrong password"))
+		deploy(broken)
 		c.Await("the node is unfit", func() bool { return c.Node(2).Unfit() == node.UnfitWork })
 		wantHalt := func(detail string) {
 			t.Helper()

@@ -177,6 +177,7 @@ func (p *prober) repeat(ctx context.Context, key string) bool {
 	case ctx.Err() == nil && !r.wasInterrupted(res):
 		r.countFailure()
 		r.logFailure(res)
+		r.worker.set.NoteFailedCall()
 		r.evidence.repeatFailed(res.began)
 	}
 	return false

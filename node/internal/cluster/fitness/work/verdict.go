@@ -25,7 +25,8 @@ func (s *Set) Verdict(unit uint64) *Verdict {
 	return v
 }
 
-// NoteFailedCall notes that a loop's function has failed for a key, as opposed to its listing. See Monitor.CheckBlame.
+// NoteFailedCall notes that a loop's function has failed for a key or has put a key off, as opposed to a failure of
+// the listing. See Monitor.CheckBlame.
 func (s *Set) NoteFailedCall() { s.callFailed.Store(true) }
 
 // Worked notes that the unit's work has just succeeded.
