@@ -281,7 +281,8 @@ func (c *call) ownPage(a action) string {
 	return a.Back
 }
 
-// checkStillDraining keeps an open page from starting a drain again that someone has undone.
+// checkStillDraining keeps an open page from starting a drain again that someone has undone. The draining node repeats
+// the check without a race, unless it runs release 0.11.0.
 func (c *call) checkStillDraining() error {
 	continued := c.flag("continued")
 	m, err := c.member()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 // How long one request waits for a drain.
@@ -77,6 +78,9 @@ func (c *call) drain() (Drain, error) {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx(), wait)
 	defer cancel()
+	if c.flag("continued") { // Only the dashboard has this parameter.
+		ctx = base.WithContinuedDrain(ctx)
+	}
 	err = c.node.DrainNode(ctx, m.ID)
 	d := Drain{Node: m.Label(), ID: m.ID, Done: err == nil}
 	if errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, node.ErrNoQuorum) && c.ctx().Err() == nil {

@@ -295,3 +295,18 @@ func TestDashboard_WrittenReceipts(t *testing.T) {
 		}
 	})
 }
+
+// An open page does not begin a drain again, even if its node has yet to hear that the drain was undone.
+func TestDashboard_UndoneDrainBeforeGossip(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		s := serve(t, c.Node(0), tokens())
+		progress := s.want("POST ui/drain?node=node-2", "", 200, "replicas left").body
+		if err := c.Node(2).Undrain(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		s.want("POST ui/"+attribute(progress, " action", "drain"), "", 409, "the drain was undone")
+		if got := c.Node(2).Status().Drain; got != "" {
+			t.Errorf("got the drain state %q, want none", got)
+		}
+	})
+}

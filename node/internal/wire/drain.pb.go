@@ -25,8 +25,9 @@ const (
 type DrainRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`  // the intended callee, because its address may have passed to another node
-	Wait          int64                  `protobuf:"varint,3,opt,name=wait,proto3" json:"wait,omitempty"` // nanoseconds
+	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`            // the intended callee, because its address may have passed to another node
+	Wait          int64                  `protobuf:"varint,3,opt,name=wait,proto3" json:"wait,omitempty"`           // nanoseconds
+	Continues     bool                   `protobuf:"varint,4,opt,name=continues,proto3" json:"continues,omitempty"` // begin no drain; release 0.11.0 ignores this field
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -80,6 +81,13 @@ func (x *DrainRequest) GetWait() int64 {
 		return x.Wait
 	}
 	return 0
+}
+
+func (x *DrainRequest) GetContinues() bool {
+	if x != nil {
+		return x.Continues
+	}
+	return false
 }
 
 type DrainReply struct {
@@ -138,11 +146,12 @@ var File_node_internal_wire_drain_proto protoreflect.FileDescriptor
 
 const file_node_internal_wire_drain_proto_rawDesc = "" +
 	"\n" +
-	"\x1enode/internal/wire/drain.proto\x12\x0foarlock.wire.v1\x1a\x1dnode/internal/wire/wire.proto\"g\n" +
+	"\x1enode/internal/wire/drain.proto\x12\x0foarlock.wire.v1\x1a\x1dnode/internal/wire/wire.proto\"\x85\x01\n" +
 	"\fDrainRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
-	"\x04wait\x18\x03 \x01(\x03R\x04wait\"<\n" +
+	"\x04wait\x18\x03 \x01(\x03R\x04wait\x12\x1c\n" +
+	"\tcontinues\x18\x04 \x01(\bR\tcontinues\"<\n" +
 	"\n" +
 	"DrainReply\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\bR\x04done\x12\x1a\n" +

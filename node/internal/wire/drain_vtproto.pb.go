@@ -48,6 +48,16 @@ func (m *DrainRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Continues {
+		i--
+		if m.Continues {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x20
+	}
 	if m.Wait != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Wait))
 		i--
@@ -139,6 +149,9 @@ func (m *DrainRequest) SizeVT() (n int) {
 	}
 	if m.Wait != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Wait))
+	}
+	if m.Continues {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -277,6 +290,26 @@ func (m *DrainRequest) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 4:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Continues", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Continues = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

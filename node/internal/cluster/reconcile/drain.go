@@ -52,8 +52,7 @@ func (rc *Reconciler) Drained() bool { return rc.drains.completed.Load() }
 // Drain asks the cluster to move all replicas off this node, and waits until none is left and
 // otherWork returns nil.
 func (rc *Reconciler) Drain(ctx context.Context, otherWork func() error) error {
-	undone := rc.drains.undone.Next()
-	announcedAt, err := rc.beginDrain()
+	announcedAt, undone, err := rc.beginDrain(base.ContinuesDrain(ctx))
 	if err != nil {
 		return fmt.Errorf("drain: %w", err)
 	}
@@ -90,21 +89,25 @@ func (rc *Reconciler) Drain(ctx context.Context, otherWork func() error) error {
 	}
 }
 
-// beginDrain registers a Drain call and returns when the drain was announced to the other nodes.
-func (rc *Reconciler) beginDrain() (announcedAt time.Time, err error) {
+// beginDrain registers a Drain call and returns when the drain was announced to the other nodes. The next Undrain
+// closes undone.
+func (rc *Reconciler) beginDrain(onlyContinues bool) (announcedAt time.Time, undone <-chan struct{}, err error) {
 	d := &rc.drains
 	d.lock()
 	defer d.mu.Unlock()
+	if onlyContinues && d.announcedAt.IsZero() {
+		return announcedAt, nil, ErrUndone
+	}
 	if d.announcedAt.IsZero() || rc.peers.Gossip.Self().DrainAbandoned {
 		if err := rc.peers.Gossip.Update(func(r *membership.Record) { r.Drains, r.DrainAbandoned = true, false }); err != nil {
-			return announcedAt, err
+			return announcedAt, nil, err
 		}
 	}
 	if d.announcedAt.IsZero() {
 		d.announcedAt = time.Now()
 	}
 	d.calls++
-	return d.announcedAt, nil
+	return d.announcedAt, d.undone.Next(), nil
 }
 
 // endDrain records that a Drain call has either completed or given up.
