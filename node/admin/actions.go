@@ -215,7 +215,7 @@ func (c *call) confirm(name string, a action) {
 func (c *call) showConfirmation(name string, a action, rt route, d *Drain) {
 	data := confirmation{action: a, Target: addressOf(name, c.query), Cancel: cmp.Or(c.back, c.ownPage(a)), Drain: d, IsDownload: name == "backup"}
 	if d != nil { // The name may pass to a replacement meanwhile.
-		data.Target = link(name, "node", d.ID, "continued", true)
+		data.Target = link(name, "node", d.ID, "continued", !d.Unconfirmed)
 		data.Cancel = withParam(link("undrain", "node", d.ID), "back", c.back)
 	}
 	data.Target = withParam(data.Target, "back", c.back)
@@ -282,7 +282,7 @@ func (c *call) ownPage(a action) string {
 }
 
 // checkStillDraining keeps an open page from starting a drain again that someone has undone. The draining node repeats
-// the check without a race, unless it runs release 0.11.0.
+// the check without a race, if neither node runs release 0.11.0.
 func (c *call) checkStillDraining() error {
 	continued := c.flag("continued")
 	m, err := c.member()

@@ -135,3 +135,35 @@ func TestError_Overloaded(t *testing.T) {
 		t.Errorf("got the code %q, want overloaded, which matches ErrOverloaded and ErrNoQuorum", got.Code)
 	}
 }
+
+// A drain consists of repeated requests, both to the handler and from there to the draining node. An Undrain
+// must end the drain wherever it falls among them.
+func TestClient_UndrainBetweenPolls(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		s := serve(t, c.Node(0), tokens())
+		c.AwaitReady()
+		for _, n := range []*node.Node{c.Node(0), c.Node(2)} {
+			for delay := 850 * time.Millisecond; delay < 2200*time.Millisecond; delay += 50 * time.Millisecond {
+				time.AfterFunc(delay, func() { harness.WantErr(t, "undrain", n.Undrain(t.Context()), nil) })
+				what := "drain " + n.Name() + " with an Undrain after " + delay.String()
+				harness.WantErr(t, what, s.Drain(harness.Within(t, 10*time.Second), n.Name(), nil), node.ErrConflict)
+				if got := n.Status().Drain; got != "" {
+					t.Errorf("%s: got the drain state %q, want none", what, got)
+				}
+			}
+		}
+	})
+}
+
+// If the first request does not reach the node, a later request still begins the drain.
+func TestClient_DrainOfSilentNode(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		s := serve(t, c.Node(0), tokens())
+		c.AwaitSettled()
+		c.Reject(0, 2)
+		err := s.Drain(harness.Within(t, 20*time.Second), "node-2", func(admin.Drain) { c.Heal() })
+		if got := c.Node(2).Status().Drain; got == "" || err == nil || !strings.Contains(err.Error(), "replicas left") {
+			t.Errorf("got the drain state %q and %v, want a drain that waits for a spare node", got, err)
+		}
+	})
+}

@@ -24,6 +24,10 @@ const (
 	maxDrainWait     = time.Hour
 )
 
+// continueDrainHeader says that a request repeats an earlier one, and must not begin a drain. Release 0.11.0 would
+// refuse a new parameter.
+const continueDrainHeader = "Oarlock-Continue-Drain"
+
 // Drain is the progress of a node's drain.
 type Drain struct {
 	Node     string `json:"node"` // name
@@ -31,6 +35,8 @@ type Drain struct {
 	Done     bool   `json:"done"`
 	Replicas int    `json:"replicas"`         // replicas that are still assigned to the node
 	Detail   string `json:"detail,omitempty"` // why the drain is not done
+	// Unconfirmed means that the node has not answered yet, so the drain may not have begun.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 
 // Drain moves all replicas off the node with the given name or UUID, and waits until none is left
@@ -39,8 +45,7 @@ type Drain struct {
 // and [node.Node.DrainNode].
 func (c *Client) Drain(ctx context.Context, nameOrID string, progress func(Drain)) error {
 	for last := (Drain{}); !last.Done; {
-		// The name may pass to a replacement meanwhile.
-		now, err := send[Drain](ctx, c, http.MethodPost, "drain", url.Values{"node": {cmp.Or(last.ID, nameOrID)}}, nil)
+		now, err := c.pollDrain(ctx, nameOrID, last)
 		switch {
 		case err != nil && ctx.Err() != nil && last.Detail != "":
 			return fmt.Errorf("drain node %s: %s left: %s: %w", last.Node, count(last.Replicas, "replica"), last.Detail, context.Cause(ctx))
@@ -53,6 +58,19 @@ func (c *Client) Drain(ctx context.Context, nameOrID string, progress func(Drain
 		}
 	}
 	return nil
+}
+
+// pollDrain begins a drain, or continues it if last is the answer to an earlier request.
+func (c *Client) pollDrain(ctx context.Context, nameOrID string, last Drain) (Drain, error) {
+	// The name may pass to a replacement meanwhile.
+	req, err := c.newRequest(ctx, http.MethodPost, "drain", url.Values{"node": {cmp.Or(last.ID, nameOrID)}}, nil)
+	if err != nil {
+		return Drain{}, err
+	}
+	if last.ID != "" && !last.Unconfirmed {
+		req.Header.Set(continueDrainHeader, "true")
+	}
+	return exchange[Drain](c, req, isChange(http.MethodPost, "drain"))
 }
 
 // Undrain undoes the drain of the node with the given name or UUID. The errors are those of
@@ -78,11 +96,11 @@ func (c *call) drain() (Drain, error) {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx(), wait)
 	defer cancel()
-	if c.flag("continued") { // Only the dashboard has this parameter.
+	if c.flag("continued") || c.r.Header.Get(continueDrainHeader) == "true" { // A form cannot set a header.
 		ctx = base.WithContinuedDrain(ctx)
 	}
 	err = c.node.DrainNode(ctx, m.ID)
-	d := Drain{Node: m.Label(), ID: m.ID, Done: err == nil}
+	d := Drain{Node: m.Label(), ID: m.ID, Done: err == nil, Unconfirmed: errors.Is(err, base.ErrDrainUnconfirmed)}
 	if errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, node.ErrNoQuorum) && c.ctx().Err() == nil {
 		d.Detail, err, c.repeated = drainDetail(err), nil, m.Draining
 	}
