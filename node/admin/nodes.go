@@ -35,7 +35,9 @@ type Drain struct {
 	Done     bool   `json:"done"`
 	Replicas int    `json:"replicas"`         // replicas that are still assigned to the node
 	Detail   string `json:"detail,omitempty"` // why the drain is not done
-	// Unconfirmed means that the node has not answered yet, so the drain may not have begun.
+	// Unconfirmed means that the node has not answered yet, so the drain may not have begun. After an answer without
+	// this field, send the header "Oarlock-Continue-Drain: true". Such a repeat begins no drain, and fails with a conflict
+	// if an Undrain, a restart or a pause of two minutes has ended the drain.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 
@@ -100,7 +102,8 @@ func (c *call) drain() (Drain, error) {
 		ctx = base.WithContinuedDrain(ctx)
 	}
 	err = c.node.DrainNode(ctx, m.ID)
-	d := Drain{Node: m.Label(), ID: m.ID, Done: err == nil, Unconfirmed: errors.Is(err, base.ErrDrainUnconfirmed)}
+	d := Drain{Node: m.Label(), ID: m.ID, Done: err == nil}
+	d.Unconfirmed = errors.Is(err, base.ErrDrainUnconfirmed) && !m.Draining // Gossip confirms a drain whose replies were lost.
 	if errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, node.ErrNoQuorum) && c.ctx().Err() == nil {
 		d.Detail, err, c.repeated = drainDetail(err), nil, m.Draining
 	}
