@@ -35,9 +35,9 @@ func (a *app) cronListCommand() *cobra.Command {
 				if s.Overdue > 0 {
 					overdue = span(s.Overdue.Duration())
 				}
-				t.row(s.Name, s.Schedule, scheduleState(s), s.Nodes, date(s.Last), date(s.Next), overdue)
-				if failing(s) {
-					failures = append(failures, text("%v, attempt %v: %v", s.Name, s.Attempts, s.LastError))
+				t.row(s.Name, s.Schedule, s.StateText(), s.Nodes, date(s.Last), date(s.Next), overdue)
+				if s.Failing {
+					failures = append(failures, scheduleFailure(s))
 				}
 			}
 			r.end(t, "No schedules.")
@@ -50,23 +50,12 @@ func (a *app) cronListCommand() *cobra.Command {
 	})
 }
 
-// failing reports whether the last error belongs to a due time that is still open.
-func failing(s admin.Schedule) bool { return s.LastError != "" && s.LastErrorDue.Equal(s.Next) }
-
-func scheduleState(s admin.Schedule) safe {
-	switch {
-	case s.Running != "":
-		return text("running on %v", s.Running)
-	case s.Paused:
-		return "paused"
-	case s.Nodes == 0:
-		return "no node runs it"
-	case s.Held:
-		return "held"
-	case failing(s):
-		return "failing"
+// scheduleFailure describes the last error. A due time that was skipped has no attempts any longer.
+func scheduleFailure(s admin.Schedule) safe {
+	if s.LastErrorDue.Equal(s.Next) {
+		return text("%v, attempt %v: %v", s.Name, s.Attempts, s.LastError)
 	}
-	return "idle"
+	return text("%v, due at %v: %v", s.Name, date(s.LastErrorDue), s.LastError)
 }
 
 func (a *app) cronCompleteCommand() *cobra.Command {

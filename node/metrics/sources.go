@@ -119,7 +119,7 @@ func cronSource() *source {
 				most        time.Duration
 			)
 			for _, s := range all {
-				if scheduleState(s) == state {
+				if stateLabel(s.State()) == state {
 					count, late, most = count+1, late+oneIf(s.Overdue > 0), max(most, s.Overdue)
 				}
 			}
@@ -130,12 +130,10 @@ func cronSource() *source {
 	return &source{name: "cron", families: []family{schedules, overdue, longest}, read: read}
 }
 
-func scheduleState(s cron.Status) string {
-	switch {
-	case s.Running != "":
-		return "running"
-	case s.Paused:
-		return "paused"
+// stateLabel merges the states in which a schedule waits for a run, so that one alert covers all of them.
+func stateLabel(state cron.ScheduleState) string {
+	if state == cron.StateRunning || state == cron.StatePaused {
+		return string(state)
 	}
 	return "waiting"
 }
