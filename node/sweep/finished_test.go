@@ -33,7 +33,7 @@ func TestFinished_WaitsForOutage(t *testing.T) {
 			withFleet(t, s, func(t *testing.T, f *fleet) {
 				sleepUntil(night + 45*time.Second)
 				f.wantFinished()
-				f.wantWarning("the round waits for them")
+				f.wantWarning("the round of 2000-01-01T00:01:00Z")
 				f.setFault(nil)
 				f.awaitServed(time.Minute, nil)
 				time.Sleep(5 * time.Second)
