@@ -16,6 +16,31 @@ import (
 // answers of the other runs must still arrive in time.
 const inquiryPatience = 250 * time.Millisecond
 
+// maxServedKeys bounds a servedLog, because one call of Redo may name any number of keys.
+const maxServedKeys = 1000
+
+// A servedLog has the rounds for which each key has succeeded since an operator asked for its retry or its Redo. The debts
+// cannot say that, because a key that has succeeded looks like a key that was dropped.
+type servedLog map[string][]int64
+
+// follow makes the log note a debtor's successes, until the key owes nothing.
+func (s servedLog) follow(d *debtor) {
+	if !d.isFollowed {
+		d.isFollowed = true
+		delete(s, d.key)
+	}
+}
+
+func (s servedLog) noteSuccess(d *debtor) {
+	if !d.isFollowed {
+		return
+	}
+	if len(s) == maxServedKeys {
+		clear(s)
+	}
+	s[d.key] = append(s[d.key], d.serving.round)
+}
+
 // An inquiry waits for the goroutine of a run, which alone may use the ledger.
 type inquiry struct {
 	*looppb.Inquiry
@@ -60,18 +85,19 @@ func (r *run) answer(q inquiry) {
 	for _, key := range q.Keys {
 		if d := r.ledger.debtors[string(key)]; d != nil {
 			if q.Retry && !r.isSuspended() {
+				r.ledger.served.follow(d)
 				r.ledger.queue.endBackoff(d)
 			}
 			debtors = append(debtors, r.describe(d))
 		} else if r.part.Contains(string(key)) {
-			debtors = append(debtors, &looppb.Debtor{Key: key})
+			debtors = append(debtors, &looppb.Debtor{Key: key, Served: slices.Clone(r.ledger.served[string(key)])})
 		}
 	}
 	q.answer <- debtors
 }
 
 func (r *run) describe(d *debtor) *looppb.Debtor {
-	out := &looppb.Debtor{Key: []byte(d.key), Failing: d.isFailing(), Running: d.isRunning}
+	out := &looppb.Debtor{Key: []byte(d.key), Failing: d.isFailing(), Running: d.isRunning, Served: slices.Clone(r.ledger.served[d.key])}
 	for _, owed := range d.debts {
 		loops.AddDebt(out, owed.round)
 	}
