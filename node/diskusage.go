@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/node/internal/storage/disk"
 )
@@ -41,10 +42,10 @@ func (n *Node) DiskUsage() (DiskUsage, error) {
 
 const fewInodesProblem = "the disk is nearly out of inodes"
 
-// inodeProblems explains a disk that counts as nearly full although it may have free bytes.
-func (n *Node) inodeProblems() []string {
+// inodeFindings explains a disk that counts as nearly full although it may have free bytes.
+func (n *Node) inodeFindings() []finding.Finding {
 	if n.cfg.NoReplicas || !n.store.FewInodes() {
 		return nil
 	}
-	return []string{fewInodesProblem}
+	return []finding.Finding{{Code: finding.DiskLow, Text: fewInodesProblem}}
 }

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/oarlock/oarlock/node/internal/wire"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 )
 
 // majorityZone returns the zone that holds most of the shard's voters, or "".
@@ -38,20 +38,23 @@ func (s ShardHealth) lastingMajorityZone() string {
 	return s.MajorityZone
 }
 
-// overdueWarnings names the nodes whose new replicas do not catch up. owners has an element for each shard.
-func (h *Health) overdueWarnings(owners []*wire.Identity) (all []string) {
-	for _, m := range h.Members {
-		overdue := func(s ShardHealth) bool { return owners[s.Shard].GetOverdue() && owners[s.Shard].GetBehind() == m.ID }
-		if slices.ContainsFunc(h.Shards, overdue) {
-			all = append(all, fmt.Sprintf("the new replica of %s on node %s is overdue: unless there is much data to copy, "+
-				"check that node's TCP connections, its disk and its log", h.describeShards(overdue), m.Label()))
+// overdueFindings names the nodes whose new replicas do not catch up.
+func (o *observation) overdueFindings() (all []finding.Finding) {
+	for _, m := range o.Members {
+		overdue := func(s ShardHealth) bool {
+			return o.owners[s.Shard].GetOverdue() && o.owners[s.Shard].GetBehind() == m.ID
+		}
+		if slices.ContainsFunc(o.Shards, overdue) {
+			f := finding.New(finding.ReplicaOverdue, "the new replica of %s on node %s is overdue", o.describeShards(overdue), m.Label())
+			f.Next = "unless there is much data to copy, check that node's TCP connections, its disk and its log"
+			all = append(all, f.On(m.Label()))
 		}
 	}
 	return all
 }
 
-// zoneWarnings names the zones whose loss would stop shards.
-func (h *Health) zoneWarnings() (all []string) {
+// zoneFindings names the zones whose loss would stop shards.
+func (h *Health) zoneFindings() (all []finding.Finding) {
 	zones := map[string]bool{}
 	for _, s := range h.Shards {
 		if zone := s.lastingMajorityZone(); zone != "" {
@@ -60,7 +63,8 @@ func (h *Health) zoneWarnings() (all []string) {
 	}
 	for _, zone := range slices.Sorted(maps.Keys(zones)) {
 		which := h.describeShards(func(s ShardHealth) bool { return s.lastingMajorityZone() == zone })
-		all = append(all, fmt.Sprintf("zone %q holds a majority of the replicas of %s: spread the nodes evenly over three zones to survive its loss", zone, which))
+		f := finding.New(finding.ZoneMajority, "zone %q holds a majority of the replicas of %s", zone, which)
+		all = append(all, f.Advise("spread the nodes evenly over three zones to survive its loss"))
 	}
 	return all
 }
@@ -83,8 +87,8 @@ func (h *Health) describeShards(match func(ShardHealth) bool) string {
 	return user
 }
 
-// shortageWarnings reports shards with fewer replicas than the replication factor.
-func (h *Health) shortageWarnings() []string {
+// shortageFindings reports shards with fewer replicas than the replication factor.
+func (h *Health) shortageFindings() []finding.Finding {
 	short := func(s ShardHealth) bool { return s.Shard > 0 && len(s.Replicas) < h.Replicas }
 	if !slices.ContainsFunc(h.Shards, short) {
 		return nil
@@ -99,13 +103,14 @@ func (h *Health) shortageWarnings() []string {
 	if usable >= h.Replicas {
 		advice = "more are being added"
 	}
-	return []string{fmt.Sprintf("%s have fewer than %d replicas: %s", h.describeShards(short), h.Replicas, advice)}
+	f := finding.New(finding.ReplicasTooFew, "%s have fewer than %d replicas", h.describeShards(short), h.Replicas)
+	return []finding.Finding{f.Advise(advice)}
 }
 
 // markGivenUp sets MemberHealth.GivenUp. It reads the shard map only while a node with replicas is down.
 func (n *Node) markGivenUp(ctx context.Context, cl *cluster, h *Health) {
 	isMissed := func(m MemberHealth) bool { return !m.Up && m.Replicas > 0 }
-	if h.Verdict == VerdictUnavailable || !slices.ContainsFunc(h.Members, isMissed) {
+	if !slices.ContainsFunc(h.Members, isMissed) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.rt.AttemptTimeout())

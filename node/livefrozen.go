@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"sync/atomic"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
@@ -61,9 +60,8 @@ func (f *frozenValue) warn() {
 	if f.quiet() {
 		return
 	}
-	w := base.Work{Kind: base.WorkLive, Name: f.key, Key: strconv.Itoa(f.shard.ID())}
-	if n.rt.Failures.SetWarning(w, f.warning) {
+	frozen := finding.Finding{Code: finding.LiveFrozen, Key: f.key, Text: f.warning}
+	if n.rt.Findings.SetFor(bridge.EndedWarningTime, f.warning, frozen) {
 		f.log()
-		time.AfterFunc(bridge.EndedWarningTime, func() { n.rt.Failures.SetWarning(w, "") })
 	}
 }

@@ -2,11 +2,10 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"math"
-	"sync/atomic"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
@@ -23,12 +22,6 @@ const (
 	sizeCheckPausePerMiB = 250 * time.Millisecond
 )
 
-// outgrown says whether a node's replicas have become too large for its shutdown.
-type outgrown struct {
-	warning atomic.Pointer[string] // nil while they fit
-	changed syncx.Notifier
-}
-
 // movableBytes returns how much state a Shutdown with that timeout can be expected to move.
 func movableBytes(timeout time.Duration) uint64 {
 	return uint64(max(turnWait(timeout)-moveOverhead, 0).Seconds() * moveBytesPerSecond)
@@ -41,9 +34,10 @@ func (n *Node) expectShutdownTime(timeout time.Duration) {
 	}
 	n.start(func(ctx context.Context) {
 		var size uint64
+		isOutgrown := false
 		for syncx.Sleep(ctx, sizeCheckPause+time.Duration(size>>20)*sizeCheckPausePerMiB) && !n.stopping() {
 			size = n.stateBytes(ctx)
-			n.judgeSize(size, movableBytes(timeout))
+			isOutgrown = n.judgeSize(size, movableBytes(timeout), isOutgrown)
 		}
 	})
 }
@@ -61,16 +55,18 @@ func (n *Node) stateBytes(ctx context.Context) (total uint64) {
 	return total
 }
 
-// judgeSize sets or clears the warning.
-func (n *Node) judgeSize(size, movable uint64) {
-	defer n.outgrown.changed.Notify()
+// judgeSize sets or clears the warning, and reports whether it is set. The log gets only the beginning.
+func (n *Node) judgeSize(size, movable uint64, wasOutgrown bool) (isOutgrown bool) {
 	if size <= movable {
-		n.outgrown.warning.Store(nil)
-		return
+		n.rt.Findings.Clear("", finding.ShutdownTooShort)
+		return false
 	}
-	warning := fmt.Sprintf("its ephemeral replicas hold %.1f MiB, but its shutdown has time to move only about %d MiB: "+
-		"raise --shutdown-timeout and the grace period of the process, add nodes, or use persistent disks", float64(size)/(1<<20), movable>>20)
-	if n.outgrown.warning.Swap(&warning) == nil {
-		n.rt.Log.Warn("this node has outgrown its shutdown time", "why", warning)
+	f := finding.New(finding.ShutdownTooShort, "its ephemeral replicas hold %.1f MiB, but its shutdown has time to move only about %d MiB",
+		float64(size)/(1<<20), movable>>20)
+	f.Next = "raise --shutdown-timeout and the grace period of the process, add nodes, or use persistent disks"
+	n.rt.Findings.Set("", f)
+	if !wasOutgrown {
+		n.rt.Log.Warn("this node has outgrown its shutdown time", "why", f.String())
 	}
+	return true
 }

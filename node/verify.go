@@ -86,7 +86,7 @@ func (n *Node) LastVerified(ctx context.Context) (time.Time, error) {
 func (n *Node) newVerifier(cl *cluster) *verify.Service {
 	return verify.New(verify.Config{
 		Runtime: n.rt, Peers: n.peers, Cluster: cl.Cluster, Dir: n.dir, Disk: n.store, Routers: cl.routers.Routers,
-		Records: systemStore{n}, Ask: n.Ask, Changed: &n.calls.Problems.Changed, Daily: !n.cfg.NoDailyVerify,
+		Records: systemStore{n}, Ask: n.Ask, Changed: &n.rt.Findings.Changed, Daily: !n.cfg.NoDailyVerify,
 	})
 }
 

@@ -5,6 +5,8 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
+	"github.com/oarlock/oarlock/node/internal/codes"
 )
 
 // disclose returns a text of the node as the sender may see it. Only PermRead shows keys and the errors of
@@ -22,6 +24,43 @@ func (c *call) discloseAll(texts []string) []string {
 		return texts
 	}
 	return base.RedactAll(texts)
+}
+
+// discloseHealth returns the health as the sender may see it. It does not change h, which other calls may share.
+func (c *call) discloseHealth(h node.Health) node.Health {
+	if c.access.Has(PermRead) {
+		return h
+	}
+	var findings []node.Finding
+	var problems, warnings []string
+	for _, f := range h.Findings {
+		f = withoutData(f)
+		findings = append(findings, f)
+		if f.Verdict == node.VerdictHealthy {
+			warnings = append(warnings, f.String())
+		} else {
+			problems = append(problems, f.String())
+		}
+	}
+	h.Findings = findings
+	h.Problems = base.CountEqual(problems)
+	h.Warnings = base.CountEqual(warnings)
+	return h
+}
+
+// withoutData hides the user's keys and errors in a finding.
+func withoutData(f node.Finding) node.Finding {
+	if f.Key != "" {
+		f.Key = ""
+		f.Text = base.RedactExcept(f.Text, f.Name)
+		f.Next = base.RedactExcept(f.Next, f.Name)
+	}
+	// A code from a newer release may have errors in its text too.
+	if row, isKnown := codes.Table()[finding.Code(f.Code)]; row.QuotesErrors || !isKnown {
+		f.Text = base.Redact(f.Text)
+		f.Next = base.Redact(f.Next)
+	}
+	return f
 }
 
 // discloseError returns the answer that describes err. A refusal quotes only the sender's own request, but a

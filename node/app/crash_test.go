@@ -18,6 +18,7 @@ import (
 	"github.com/oarlock/oarlock/node/app"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/crash"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
@@ -41,7 +42,11 @@ func startAfter(t *testing.T, dir string, files map[string]string) (warnings []s
 	args := []string{"--dir", dir, "--bind=127.0.0.1:0", "--http=127.0.0.1:0", "--listen=127.0.0.1:0", "--bootstrap=1", "--shards=1"}
 	err := l.run(ctx, args, func(_ context.Context, a *app.App) error {
 		defer stop()
-		warnings = bridge.Of(a.Node).Runtime.Failures.Warnings()
+		for _, f := range bridge.Of(a.Node).Runtime.Findings.List() {
+			if f.Code == finding.WorkCrashed {
+				warnings = append(warnings, f.Text)
+			}
+		}
 		return nil
 	})
 	if err != nil {
@@ -103,11 +108,11 @@ func TestCrash_WarningOutlastsThePause(t *testing.T) {
 		time.Sleep(24*time.Hour + time.Minute)
 		w := base.Work{Kind: base.WorkTask, Name: "tenants", Key: "acme"}
 		err := rt.Call(t.Context(), w, func(context.Context) error { return nil })
-		if got := rt.Failures.Warnings(); !errors.Is(err, crash.ErrPaused) || len(got) != 1 {
+		if got := rt.Findings.List(); !errors.Is(err, crash.ErrPaused) || len(got) != 1 {
 			t.Errorf("after a day: got %v and the warnings %q, want a pause and its warning", err, got)
 		}
 		time.Sleep(time.Hour)
-		if got := rt.Failures.Warnings(); len(got) > 0 {
+		if got := rt.Findings.List(); len(got) > 0 {
 			t.Errorf("after the pause: got the warnings %q", got)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 )
 
 // A callersReport warns of callers that keep declaring different things under one name, as two services might.
@@ -71,10 +72,12 @@ func (c *callersReport) set(text string) {
 }
 
 func (c *callersReport) publishLocked() {
-	work := c.r.work
-	work.Key = "callers" // The report of a backlog has the schedule's own entry.
-	if time.Since(c.since) >= base.RolloutTime {
-		c.r.failures().SetWarning(work, c.text)
+	switch {
+	case time.Since(c.since) < base.RolloutTime:
+	case c.text == "":
+		c.r.endWarning(finding.ScheduleDiffers)
+	default:
+		c.r.warn(finding.ScheduleDiffers, c.text, "finish the rollout, or give each its own name")
 	}
 }
 
@@ -92,8 +95,7 @@ func (r *runner) describeDifference(callers map[string]reading) string {
 	if len(nodes) < 2 {
 		return ""
 	}
-	return fmt.Sprintf("%s differs between nodes (%s), and each run goes to only one of them: finish the rollout, or give each its own name",
-		r.title(), listGroups(nodes))
+	return fmt.Sprintf("%s differs between nodes (%s), and each run goes to only one of them", r.title(), listGroups(nodes))
 }
 
 // listGroups returns a text such as "a on node-0, node-2; b on node-1".

@@ -23,7 +23,7 @@ func TestFailureReport_SkippedRun(t *testing.T) {
 		report.observe(node.Event{Type: node.EventPut, Record: node.Record{Value: value}})
 		for _, want := range []bool{true, false} {
 			time.Sleep(25 * time.Hour)
-			if got := failures.AnyFailing(); got != want {
+			if got := len(failures.Findings()) > 0; got != want {
 				t.Errorf("after %v: got the report %v, want %v", time.Since(now), got, want)
 			}
 		}

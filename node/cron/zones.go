@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 )
 
 // With time.Local, one line of code means other due times on a machine with another time zone. The callers of
@@ -50,15 +52,13 @@ func (r *runner) reportZones(callers map[string]reading) {
 			differ = differ || other
 		}
 	}
-	work := r.work
-	work.Key = "zones" // The report of a backlog has the schedule's own entry.
 	if !differ {
-		r.failures().SetWarning(work, "")
+		r.endWarning(finding.ScheduleZones)
 		return
 	}
-	const advice = "so only the nodes of one zone run it: give the schedule a location from time.LoadLocation"
+	const effect, advice = "so only the nodes of one zone run it", "give the schedule a location from time.LoadLocation"
 	zones := listGroups(names)
-	if r.failures().SetWarning(work, fmt.Sprintf("%s uses time.Local, which differs (%s), %s", r.title(), zones, advice)) {
-		r.opts.Logger.Warn("cron schedule uses time.Local, which differs between nodes, "+advice, "zones", zones)
+	if r.warn(finding.ScheduleZones, fmt.Sprintf("%s uses time.Local, which differs (%s), %s", r.title(), zones, effect), advice) {
+		r.opts.Logger.Warn("cron schedule uses time.Local, which differs between nodes, "+effect+": "+advice, "zones", zones)
 	}
 }

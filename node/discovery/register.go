@@ -127,7 +127,7 @@ func Register(ctx context.Context, n *node.Node, s Service, opts *RegisterOption
 	err = r.run(running)
 	time.Sleep(time.Until(r.delistedAt.Add(r.opts.Linger)))
 	close(returned) // The hand-over must not wait for WorkEnded.
-	err = bridge.WorkEnded(ctx, n, fmt.Sprintf("the registration of service %q", s.Name), err)
+	err = bridge.WorkEnded(ctx, n, base.Work{Kind: base.WorkCheck, Name: s.Name}, fmt.Sprintf("the registration of service %q", s.Name), err)
 	if r.delistErr != nil {
 		return errors.Join(err, fmt.Errorf("delist %q: %w", s.Name, r.delistErr))
 	}
@@ -151,6 +151,9 @@ type registrar struct {
 // run alternates between waiting for health and being listed.
 func (r *registrar) run(ctx context.Context) error {
 	defer r.reporter.post(nil)
+	r.rt.Failures.Explain(base.WorkCheck, func(s base.FailureSummary) string {
+		return fmt.Sprintf("the health check of service %q %s", s.Name, s.Fault())
+	})
 	attempts := r.rt.Failures.Attempts(base.Work{Kind: base.WorkCheck, Name: r.name})
 	defer attempts.Reset()
 	health := &monitor{opts: &r.opts, attempts: attempts, log: r.rt.Log.With("service", r.name)}

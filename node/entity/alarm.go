@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	delivery "github.com/oarlock/oarlock/node/internal/client/call"
 )
@@ -85,7 +86,7 @@ func (t *ownership) fire(w keyspace.Wake) error {
 		ran = true
 		return alarmOutcome(inv, failed), nil
 	})
-	subject := problem{t, w.Key, failingAlarm}
+	subject := problem{ownership: t, key: w.Key, what: failingAlarm, code: finding.EntityFailing}
 	if undecodable != nil || ran && failed != nil {
 		t.problems.noteFailure(subject, base.WorkAlarm, 2*maxAlarmBackoff)
 	} else if ran {

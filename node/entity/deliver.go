@@ -12,6 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
@@ -50,8 +51,8 @@ func (p *pair) attempt() {
 		if done > 0 {
 			p.pause, p.stalled = 0, time.Time{}
 			if p.verify.Load() {
-				t.problems.clear(p.problem(failingMessage))
-				t.problems.clear(p.problem(undeliverable))
+				t.problems.clear(p.problem(finding.EntityFailing, failingMessage))
+				t.problems.clear(p.problem(finding.EntityBacklog, undeliverable))
 			}
 		}
 		if err != nil && t.life.Err() == nil {
@@ -187,8 +188,8 @@ func (p *pair) fail(m *queuedMessage, err error) {
 	t.messages.failed.Add(1)
 	p.pause, p.stalled = syncx.Backoff(p.pause, minMessageBackoff, maxMessageBackoff), time.Time{}
 	p.needsRoom.Store(errors.Is(err, errNeedsRoom))
-	t.problems.clear(p.problem(undeliverable))
-	t.problems.noteFailure(p.problem(failingMessage), base.WorkMessage, 2*maxCallTime)
+	t.problems.clear(p.problem(finding.EntityBacklog, undeliverable))
+	t.problems.noteFailure(p.problem(finding.EntityFailing, failingMessage), base.WorkMessage, 2*maxCallTime)
 	t.log.Warn("an entity's message failed and will be retried", "key", p.from, "to_kind", p.to.kind, "to_key", p.to.key, "operation", m.Operation, "err", err)
 	m.Failures++
 	p.storeError(m, err)
@@ -208,7 +209,7 @@ func (p *pair) postpone(m *queuedMessage, err error) {
 	}
 	if !p.stalled.IsZero() && time.Since(p.stalled) >= undeliverableAfter {
 		p.verify.Store(true)
-		t.problems.noteSince(p.problem(undeliverable), p.stalled, 2*maxCallTime)
+		t.problems.noteSince(p.problem(finding.EntityBacklog, undeliverable), p.stalled, 2*maxCallTime)
 	}
 	if m.needsReason() {
 		p.storeError(m, err)
@@ -223,8 +224,8 @@ func (p *pair) storeError(m *queuedMessage, err error) {
 	_, _ = t.shard.Txn(t.life, node.Txn{If: []node.Cond{node.KeyExists(name)}, Then: []node.Op{node.PutOp(name, marshalStored(m), nil)}})
 }
 
-func (p *pair) problem(format string) problem {
-	return problem{p.outbox.t, p.from, fmt.Sprintf(format, p.to.kind, p.to.key)}
+func (p *pair) problem(code finding.Code, format string) problem {
+	return problem{ownership: p.outbox.t, key: p.from, what: fmt.Sprintf(format, p.to.kind, p.to.key), code: code}
 }
 
 func messagesOf(queued []*queuedMessage) (all []*pb.Message) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/codec"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/bridge"
@@ -154,5 +155,5 @@ func (k *Kind[S]) OnUpgrade(fn func(version uint32, stored []byte) (S, error)) {
 // returned. It returns the cause of ctx or node.ErrClosed. It fails at once with node.ErrConflict if
 // this node already serves the kind.
 func (k *Kind[S]) Serve(ctx context.Context) error {
-	return bridge.WorkEnded(ctx, k.kind.n, fmt.Sprintf("Serve of kind %q", k.Name()), newServer(k.kind).serve(ctx))
+	return bridge.WorkEnded(ctx, k.kind.n, base.Work{Kind: base.WorkEntity, Name: k.Name()}, fmt.Sprintf("Serve of kind %q", k.Name()), newServer(k.kind).serve(ctx))
 }

@@ -2,12 +2,12 @@ package entity
 
 import (
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
@@ -29,14 +29,14 @@ const (
 	hungAfter   = 30 * time.Second
 	hungOverrun = 5 * time.Second
 
-	maxProblems       = 1000
-	maxListedProblems = 8
+	maxProblems = 1000
 )
 
 // A problem is something that is wrong with an entity.
 type problem struct {
 	ownership *ownership // nil if the problem outlasts the ownership
 	key, what string
+	code      finding.Code
 }
 
 // problems reports the entities of a server that are stuck, in the log and in the node's health.
@@ -57,13 +57,26 @@ type problemState struct {
 
 func newProblems(k *kind) *problems { return &problems{kind: k, all: map[problem]*problemState{}} }
 
-func (inv *invocation) problem(what string) problem { return problem{inv.t, inv.cell.key, what} }
+// publish adds the problems to the node's findings, until remove is called.
+func (ts *problems) publish() (remove func()) {
+	// These failures are counted for the metrics. A second finding would only repeat that of list.
+	for _, kind := range []base.WorkKind{base.WorkAlarm, base.WorkMessage} {
+		bridge.Of(ts.kind.n).Runtime.Failures.Explain(kind, func(base.FailureSummary) string { return "" })
+	}
+	return ts.board().Add(ts.list)
+}
+
+func (ts *problems) board() *finding.Board { return &bridge.Of(ts.kind.n).Runtime.Findings }
+
+func (inv *invocation) problem(code finding.Code, what string) problem {
+	return problem{ownership: inv.t, key: inv.cell.key, what: what, code: code}
+}
 
 // watch reports a handler that hangs, until end is called.
 func (ts *problems) watch(inv *invocation) (end func()) {
 	limit := min(time.Until(inv.deadline), syncx.Never/2)
 	timer := time.AfterFunc(min(limit+hungOverrun, max(hungAfter, limit/2)), func() { // Stops with the handler.
-		hung := problem{key: inv.cell.key, what: hungHandler}
+		hung := problem{key: inv.cell.key, what: hungHandler, code: finding.EntityHung}
 		ts.note(hung, syncx.Never)
 		<-inv.done.Done()
 		ts.clear(hung)
@@ -71,9 +84,9 @@ func (ts *problems) watch(inv *invocation) (end func()) {
 	return func() {
 		timer.Stop()
 		if time.Until(inv.deadline) <= 0 {
-			ts.note(inv.problem(lateHandlers), time.Minute)
+			ts.note(inv.problem(finding.EntityHung, lateHandlers), time.Minute)
 		} else {
-			ts.clear(inv.problem(lateHandlers))
+			ts.clear(inv.problem(finding.EntityHung, lateHandlers))
 		}
 	}
 }
@@ -116,7 +129,7 @@ func (ts *problems) noteSince(t problem, began time.Time, within time.Duration) 
 	if !e.reported && (t.what == hungHandler || time.Since(e.began) >= overdueAfter) {
 		e.reported = true
 		ts.kind.log.Warn("an entity is stuck", "key", t.key, "reason", t.what)
-		ts.kind.calls().Problems().Changed.Notify()
+		ts.board().Changed.Notify()
 	}
 }
 
@@ -147,22 +160,19 @@ func (ts *problems) clearLocked(t problem) {
 		delete(ts.all, t)
 		ts.some.Store(len(ts.all) > 0)
 		if e.reported {
-			ts.kind.calls().Problems().Changed.Notify()
+			ts.board().Changed.Notify()
 		}
 	}
 }
 
-func (ts *problems) list() (problems []string) {
+func (ts *problems) list() (all []finding.Finding) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	for t, e := range ts.all {
 		if e.reported {
-			problems = append(problems, fmt.Sprintf("entity %.128q of kind %q is stuck: %s", t.key, ts.kind.name, t.what))
+			w := base.Work{Kind: base.WorkEntity, Name: ts.kind.name, Key: t.key}
+			all = append(all, w.Finding(t.code, fmt.Sprintf("entity %.128q of kind %q is stuck: %s", t.key, ts.kind.name, t.what)))
 		}
 	}
-	slices.Sort(problems)
-	if more := len(problems) - maxListedProblems; more > 0 {
-		problems = append(problems[:maxListedProblems], fmt.Sprintf("at least %d more entities of kind %q are stuck", more, ts.kind.name))
-	}
-	return problems
+	return finding.Limit(all, fmt.Sprintf("entities of kind %q are stuck", ts.kind.name))
 }

@@ -116,7 +116,7 @@ func (s *server) register() (unregister func(), err error) {
 		removeStats()
 		return nil, err
 	}
-	removeProblems := s.calls().Problems().Add(s.problems.list)
+	removeProblems := s.problems.publish()
 	return func() {
 		removeHandler()
 		<-s.handlers.Close()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
@@ -22,8 +23,8 @@ const (
 	// clockPatience keeps a frozen peer from delaying a round for long.
 	clockPatience = time.Second
 
-	tieWarning = "the clock of node %s is more than a minute behind that of node %s, and loop %q has no majority for either: " +
-		"correct the wrong clock"
+	tieWarning = "the clock of node %s is more than a minute behind that of node %s, and loop %q has no majority for either"
+	tieAdvice  = "correct the wrong clock"
 )
 
 // A clock tells the time by the median of several nodes' wall clocks. One clock that is a year ahead would
@@ -118,7 +119,7 @@ func (c *clock) refresh(ctx context.Context) error {
 	}
 	next.isConfirmed = len(readings) > 1 || !next.hasPeers
 	c.latest.Store(next)
-	c.warnings.setIf(upper.now().Sub(lower.now()) > clockLife, "clock", tieWarning, lower.node, upper.node, c.loop)
+	c.warnings.setIf(upper.now().Sub(lower.now()) > clockLife, finding.LoopClocksDiffer, tieAdvice, tieWarning, lower.node, upper.node, c.loop)
 	return nil
 }
 

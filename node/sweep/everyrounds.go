@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/upper/loops"
 )
@@ -15,10 +16,10 @@ const (
 	// maxAwaited is how long a new process waits for the next round, which is a better probe than a repeated key.
 	maxAwaited = time.Minute
 
-	aheadWarning = "loop %q has run a round of the future, unless the clock of node %s is behind: " +
-		"if that clock is right, reset the rounds that your rows store, and rename the loop"
-	behindWarning = "loop %q waits, because its latest round is in the future by the clock of node %s, " +
-		"and no peer confirms that clock: correct it, or start a peer"
+	aheadWarning  = "loop %q has run a round of the future, unless the clock of node %s is behind"
+	aheadAdvice   = "if that clock is right, reset the rounds that your rows store, and rename the loop"
+	behindWarning = "loop %q waits, because its latest round is in the future by the clock of node %s, and no peer confirms that clock"
+	behindAdvice  = "correct it, or start a peer"
 )
 
 // everyRounds are the rounds of a loop with Every. Each part follows the clock by itself, and runs only the latest round.
@@ -185,12 +186,12 @@ func (e *everyRounds) consultClock(ctx context.Context) {
 	if e.pos.Round == 0 && e.untilNext() > e.worker.Every { // The clock was ahead when the first round was planned.
 		e.planFirst()
 	}
-	e.warnings.setIf(c.now().Before(e.earliestTime()) && !e.mustGoBack(), "behind", behindWarning, e.worker.Name, c.own)
+	e.warnings.setIf(c.now().Before(e.earliestTime()) && !e.mustGoBack(), finding.LoopClockBehind, behindAdvice, behindWarning, e.worker.Name, c.own)
 	e.warnOfFuture(e.pos.Round)
 }
 
 func (e *everyRounds) warnOfFuture(round int64) {
-	e.warnings.setIf(e.pos.Future > round, "future", aheadWarning, e.worker.Name, e.worker.clock.own)
+	e.warnings.setIf(e.pos.Future > round, finding.LoopFutureRound, aheadAdvice, aheadWarning, e.worker.Name, e.worker.clock.own)
 }
 
 // A deployment knows since when a loop has existed. A part without a position must not wait for a later first round than

@@ -14,7 +14,12 @@ import (
 	"github.com/oarlock/oarlock/node/internal/upper/loops/looppb"
 )
 
-var errIgnoresAfter = errors.New("Page returns the same keys again: it must return the keys that follow its argument after, in a fixed order") //nolint:staticcheck // Page is a name.
+const (
+	repeatsWarning = "Page returns the same keys again"
+	repeatsAdvice  = "it must return the keys that follow its argument after, in a fixed order"
+)
+
+var errIgnoresAfter = errors.New(repeatsWarning + ": " + repeatsAdvice)
 
 // A query asks for the page that follows after.
 type query struct {

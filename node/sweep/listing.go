@@ -6,14 +6,15 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/upper/loops"
 	"github.com/oarlock/oarlock/node/internal/upper/loops/looppb"
 )
 
 const (
-	misplacedWarning = "loop %q: Page lists keys of other shards or partitions: " +
-		"fill the shard column with n.Shard(key).ID(), or filter the keys with Part.Contains"
-	durationWarning = "the rounds of loop %q last longer than %v%s"
+	misplacedWarning = "loop %q: Page lists keys of other shards or partitions"
+	misplacedAdvice  = "fill the shard column with n.Shard(key).ID(), or filter the keys with Part.Contains"
+	durationWarning  = "the rounds of loop %q last longer than %v%s"
 )
 
 // A listing has the pages of one pass through the keys of a round. The ledger's cursor says how far the pass has got.
@@ -94,7 +95,7 @@ func (r *run) list(ctx context.Context, q query) (p page, ok bool) {
 	if ctx.Err() != nil {
 		return page{}, false
 	}
-	r.warnings.setIf(errors.Is(res.err, errIgnoresAfter), "after", "loop %q: %v", r.worker.Name, errIgnoresAfter)
+	r.warnings.setIf(errors.Is(res.err, errIgnoresAfter), finding.LoopPageRepeats, repeatsAdvice, "loop %q: %s", r.worker.Name, repeatsWarning)
 	if r.pos.isListing() { // Between rounds, nothing may list again to end the error.
 		r.noteListing(res)
 	}
@@ -150,7 +151,7 @@ func (r *run) passKeys(now time.Time) {
 func (r *run) noteMisplaced() {
 	if !r.listing.misplaced {
 		r.listing.misplaced = true
-		r.warnings.setIf(true, "misplaced", misplacedWarning, r.worker.Name)
+		r.warnings.setIf(true, finding.LoopMisplaced, misplacedAdvice, misplacedWarning, r.worker.Name)
 	}
 }
 
@@ -211,7 +212,7 @@ func (r *run) noteProgress() {
 	if failing == 0 {
 		r.pos.served = max(r.pos.served, round)
 	}
-	r.warnings.setIf(r.listing.misplaced, "misplaced", misplacedWarning, r.worker.Name)
+	r.warnings.setIf(r.listing.misplaced, finding.LoopMisplaced, misplacedAdvice, misplacedWarning, r.worker.Name)
 	switch {
 	case r.rounds.keepsDebts(): // The coordinator logs the whole round.
 		if round == r.pos.Round {
@@ -229,9 +230,11 @@ func (r *run) isOverlong() bool {
 }
 
 func (r *run) warnOfDuration(isOverlong bool) {
-	advice := ": raise Concurrency or Every"
+	var cause string
+	advice := "raise Concurrency or Every"
 	if r.worker.callers.waitedAt.Load() >= r.pos.Began { // More callers would only wait too.
-		advice = ", because its calls spend time in Wait: raise the quota or Every"
+		cause = ", because its calls spend time in Wait"
+		advice = "raise the quota or Every"
 	}
-	r.warnings.setIf(isOverlong, "duration", durationWarning, r.worker.Name, r.worker.Every, advice)
+	r.warnings.setIf(isOverlong, finding.LoopSlow, advice, durationWarning, r.worker.Name, r.worker.Every, cause)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/upper/loops"
 )
@@ -21,7 +22,8 @@ const (
 	// joinPoll is how often a new process checks whether it belongs to a cluster.
 	joinPoll = 50 * time.Millisecond
 
-	poolsWarning = "loop %q runs in %s and in %s, so the failing keys of the latter stay there: finish the rollout, or rename one loop"
+	poolsWarning = "loop %q runs in %s and in %s, so the failing keys of the latter stay there"
+	poolsAdvice  = "finish the rollout, or rename one loop"
 )
 
 var (
@@ -100,7 +102,7 @@ func (m *mover) move(ctx context.Context, keepsDebts bool) (isClear bool, _ erro
 	d := w.division()
 	other, hasOther, silence := loops.OtherPool(ctx, w.node, d)
 	hasStrays, err := m.hasStrays(ctx)
-	w.warnings.setIf(hasOther && hasStrays, "pools", poolsWarning, w.Name, describePool(d.Pool), describePool(other))
+	w.warnings.setIf(hasOther && hasStrays, finding.LoopPoolsDiffer, poolsAdvice, poolsWarning, w.Name, describePool(d.Pool), describePool(other))
 	if hasStrays {
 		m.isClear.Store(false)
 	}

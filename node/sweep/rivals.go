@@ -9,6 +9,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/upper/loops"
 )
@@ -21,7 +22,8 @@ const (
 	maxRivalsAsked = 4
 	rivalPause     = time.Minute
 
-	rivalWarning = "loop %q differs between nodes (%s here; %s on %s): finish the rollout, or give each its own name"
+	rivalWarning = "loop %q differs between nodes (%s here; %s on %s)"
+	rivalAdvice  = "finish the rollout, or give each its own name"
 )
 
 // scope describes where the loop runs.
@@ -61,12 +63,12 @@ func (w *worker) watchRivals(ctx context.Context) {
 
 // followRival returns once the peer is no longer a rival, or ctx ends.
 func (w *worker) followRival(ctx context.Context, peer node.Member, declared string) {
-	defer w.warnings.end("rival")
+	defer w.warnings.end(finding.ScheduleDiffers)
 	since := time.Now()
 	for declared != "" && syncx.Sleep(ctx, rivalPause) {
 		declared = w.askRival(ctx, peer.ID, declared)
 		isLasting := declared != "" && time.Since(since) >= base.RolloutTime
-		w.warnings.setIf(isLasting, "rival", rivalWarning, w.Name, w.declaration(), declared, peer.Label())
+		w.warnings.setIf(isLasting, finding.ScheduleDiffers, rivalAdvice, rivalWarning, w.Name, w.declaration(), declared, peer.Label())
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/upper/loops"
 	"github.com/oarlock/oarlock/node/internal/upper/loops/looppb"
 )
@@ -83,7 +84,7 @@ func (s *scheduledRounds) open(context.Context, bool) opening {
 		return opening{}
 	}
 	if a.mayLackDebts(s.pos.Round) {
-		s.warnings.setIf(true, "lost", lostWarning, s.worker.Name)
+		s.warnings.setIf(true, finding.LoopRoundsLost, "", lostWarning, s.worker.Name)
 	}
 	s.pos.Every = int64(loops.ScheduleEvery)
 	return opening{round: round}

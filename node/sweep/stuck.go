@@ -4,13 +4,17 @@ import (
 	"errors"
 	"slices"
 	"sync"
+
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 )
 
 // minStuckLimit lets the other keys go on beside a fair number of keys whose calls never return.
 const minStuckLimit = 100
 
-const stuckWarning = "loop %q starts no calls, because at least %d calls ignore the end of their contexts and are still running: " +
-	"pass the context to whatever they wait for"
+const (
+	stuckWarning = "loop %q starts no calls, because at least %d calls ignore the end of their contexts and are still running"
+	stuckAdvice  = "pass the context to whatever they wait for"
+)
 
 var (
 	errStuck        = errors.New("a call has ignored the end of its context, and is still running")
@@ -68,5 +72,5 @@ func (s *stuckCalls) change(c call, by int) {
 			delete(s.byID, id)
 		}
 	}
-	s.warnings.setIf(s.count >= s.limit, "stuck", stuckWarning, s.loop, s.limit)
+	s.warnings.setIf(s.count >= s.limit, finding.LoopStuck, stuckAdvice, stuckWarning, s.loop, s.limit)
 }

@@ -2,9 +2,10 @@ package task
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 )
 
 // stallTime is how long keys may wait without any progress before Health warns of them. Work that keeps
@@ -60,7 +61,7 @@ func (s *stall) begin(ctx context.Context) (end func()) {
 
 func (s *stall) resetLocked() {
 	if s.warned {
-		s.set.rt.Failures.SetWarning(s.set.workOf(s.cause), "")
+		s.set.rt.Findings.Clear(s.owner(), finding.TaskStalled)
 	}
 	s.since, s.warned = time.Now(), false
 	if s.waits == 0 {
@@ -70,13 +71,16 @@ func (s *stall) resetLocked() {
 	}
 }
 
+// owner tells the stall's finding from those of other sets and causes.
+func (s *stall) owner() string { return s.set.name + "/" + s.cause }
+
 func (s *stall) warn() {
 	s.mu.Lock()
 	due := time.Since(s.since) >= stallTime // A reset may have come too late for the timer.
 	if due {
 		s.warned = true
-		text := fmt.Sprintf("keys of task set %q cannot start or move, because %s", s.set.name, s.cause)
-		s.set.rt.Failures.SetWarning(s.set.workOf(s.cause), text)
+		f := s.set.finding(finding.TaskStalled, "keys of task set %q cannot start or move, because %s", s.set.name, s.cause)
+		s.set.rt.Findings.Set(s.owner(), f)
 	}
 	s.mu.Unlock()
 	if due {

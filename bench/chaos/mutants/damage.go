@@ -97,7 +97,7 @@ func damageMutants() []mutant {
 		to:   "d.fs.RemoveAll(d.Path(name + to[:0]))",
 	}, {
 		name: "old-files-not-named", pkg: "node", testPkg: scenarios, run: "TestRebuild/Manifest", check: "want warnings of the rebuild",
-		from: "return append(all, n.asideWarnings()...)",
-		to:   "return all",
+		from: ", n.asideFindings(), ",
+		to:   ", ",
 	}}
 }

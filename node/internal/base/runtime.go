@@ -11,6 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base/crash"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/base/timing"
 	"github.com/oarlock/oarlock/node/internal/env"
@@ -28,6 +29,7 @@ type Runtime struct {
 	Stats  Counters
 
 	Observers Observers
+	Findings  finding.Board
 	Failures  Failures
 	Refusals  Refusals
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 )
 
 const (
@@ -14,8 +15,6 @@ const (
 	CanceledTimeoutGrace = 2 * time.Second
 	// EndedWarningTime is how long Health names something that has ended with its context.
 	EndedWarningTime = 5 * time.Minute
-
-	workEnded base.WorkKind = "ended" // the kind of those warnings
 )
 
 // WorkEnded takes the result of a call that runs until ctx ends, such as Own, and returns the result for
@@ -23,8 +22,8 @@ const (
 // call, WorkEnded may wait; see AwaitStopDelay.
 //
 // If ctx also has a deadline, WorkEnded warns that the work has stopped. Such a context usually belongs to
-// a start-up hook, and the go statement in that hook drops the result.
-func WorkEnded(ctx context.Context, n Node, work string, err error) error {
+// a start-up hook, and the go statement in that hook drops the result. The title names the work for people.
+func WorkEnded(ctx context.Context, n Node, w base.Work, title string, err error) error {
 	AwaitStopDelay(ctx, n, err)
 	// If the library has made the call, the public call around it reports the end.
 	if ctx.Err() == nil || !errors.Is(err, context.Cause(ctx)) || base.IsBackground(ctx) {
@@ -34,16 +33,14 @@ func WorkEnded(ctx context.Context, n Node, work string, err error) error {
 	running := func() bool { return !rt.Stopping() && !Stopping(n) }
 	log := func() {
 		if running() {
-			rt.Log.Warn("work has stopped, because its context has ended: give it a context without a deadline", "work", work, "err", err)
+			rt.Log.Warn("work has stopped, because its context has ended: give it a context without a deadline", "work", title, "err", err)
 		}
 	}
 	switch _, hasDeadline := ctx.Deadline(); {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded) && running():
 		log()
-		w := base.Work{Kind: workEnded, Name: work}
-		if rt.Failures.SetWarning(w, work+" has stopped at the deadline of its context: give it a context without a deadline") {
-			time.AfterFunc(EndedWarningTime, func() { rt.Failures.SetWarning(w, "") })
-		}
+		f := w.Finding(finding.WorkEnded, title+" has stopped at the deadline of its context")
+		rt.Findings.SetFor(EndedWarningTime, title, f.Advise("give it a context without a deadline"))
 	case hasDeadline:
 		time.AfterFunc(CanceledTimeoutGrace, log)
 	}

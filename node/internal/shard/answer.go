@@ -71,6 +71,7 @@ func (o *Ownership) handleQuery(ctx context.Context, q *wire.OwnerRequest, reply
 		id := &wire.Identity{Node: o.rt.ID.Node, Token: uint64(o.token), Revision: uint64(o.Machine().Revision())}
 		id.Lagging, id.Recent = o.Lagging(), o.Recent()
 		id.Unattended = o.local.workers.Unattended(o)
+		id.OwnCalls = o.local.workers.OwnCalls()
 		id.Format = o.replica.format.Load()
 		id.RecoveryBase = o.local.Layout().GetRecovery().GetBase()
 		reply.Answer = &wire.OwnerReply_Identity{Identity: id}

@@ -70,3 +70,4 @@ func TestOwnership_Query_IdentifyDuringApply(t *testing.T) {
 type noCallbacks struct{ Workers }
 
 func (noCallbacks) Unattended(*Ownership) bool { return false }
+func (noCallbacks) OwnCalls() *wire.OwnCalls   { return nil }

@@ -130,7 +130,7 @@ func (x RenewRequest_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RenewRequest_Kind.Descriptor instead.
 func (RenewRequest_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{32, 0}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{33, 0}
 }
 
 type RenewReply_Answer int32
@@ -197,7 +197,7 @@ func (x RenewReply_Answer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RenewReply_Answer.Descriptor instead.
 func (RenewReply_Answer) EnumDescriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{35, 0}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{36, 0}
 }
 
 // Header opens every request. A request from a foreign cluster, or in a format version the receiver does not speak, is refused.
@@ -1565,6 +1565,7 @@ type Identity struct {
 	Format        uint32                 `protobuf:"varint,11,opt,name=format,proto3" json:"format,omitempty"`                                  // of the shard
 	Unattended    bool                   `protobuf:"varint,12,opt,name=unattended,proto3" json:"unattended,omitempty"`                          // the owner has started no callback of Own for a minute
 	Overdue       bool                   `protobuf:"varint,13,opt,name=overdue,proto3" json:"overdue,omitempty"`                                // the replica on the node "behind" has lagged for unusually long
+	OwnCalls      *OwnCalls              `protobuf:"bytes,14,opt,name=own_calls,json=ownCalls,proto3" json:"own_calls,omitempty"`               // absent if the owner cannot tell which calls it lacks, as in release 0.12.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1697,6 +1698,66 @@ func (x *Identity) GetOverdue() bool {
 	return false
 }
 
+func (x *Identity) GetOwnCalls() *OwnCalls {
+	if x != nil {
+		return x.OwnCalls
+	}
+	return nil
+}
+
+// OwnCalls has the names of the calls of Own that a node's program makes.
+type OwnCalls struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Steady        [][]byte               `protobuf:"bytes,1,rep,name=steady,proto3" json:"steady,omitempty"` // have run for ten minutes
+	Recent        [][]byte               `protobuf:"bytes,2,rep,name=recent,proto3" json:"recent,omitempty"` // have begun or ended in the last ten minutes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OwnCalls) Reset() {
+	*x = OwnCalls{}
+	mi := &file_node_internal_wire_wire_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OwnCalls) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OwnCalls) ProtoMessage() {}
+
+func (x *OwnCalls) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_wire_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OwnCalls.ProtoReflect.Descriptor instead.
+func (*OwnCalls) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *OwnCalls) GetSteady() [][]byte {
+	if x != nil {
+		return x.Steady
+	}
+	return nil
+}
+
+func (x *OwnCalls) GetRecent() [][]byte {
+	if x != nil {
+		return x.Recent
+	}
+	return nil
+}
+
 // Belongs asks whether a replica is a member of the group, which is read from a majority.
 type Belongs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1707,7 +1768,7 @@ type Belongs struct {
 
 func (x *Belongs) Reset() {
 	*x = Belongs{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[15]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1719,7 +1780,7 @@ func (x *Belongs) String() string {
 func (*Belongs) ProtoMessage() {}
 
 func (x *Belongs) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[15]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1732,7 +1793,7 @@ func (x *Belongs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Belongs.ProtoReflect.Descriptor instead.
 func (*Belongs) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{15}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Belongs) GetReplica() uint64 {
@@ -1751,7 +1812,7 @@ type Belonging struct {
 
 func (x *Belonging) Reset() {
 	*x = Belonging{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[16]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1763,7 +1824,7 @@ func (x *Belonging) String() string {
 func (*Belonging) ProtoMessage() {}
 
 func (x *Belonging) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[16]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1776,7 +1837,7 @@ func (x *Belonging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Belonging.ProtoReflect.Descriptor instead.
 func (*Belonging) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{16}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Belonging) GetMember() bool {
@@ -1797,7 +1858,7 @@ type Preview struct {
 
 func (x *Preview) Reset() {
 	*x = Preview{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[17]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1809,7 +1870,7 @@ func (x *Preview) String() string {
 func (*Preview) ProtoMessage() {}
 
 func (x *Preview) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[17]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1822,7 +1883,7 @@ func (x *Preview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preview.ProtoReflect.Descriptor instead.
 func (*Preview) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{17}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Preview) GetEarly() bool {
@@ -1841,7 +1902,7 @@ type Moves struct {
 
 func (x *Moves) Reset() {
 	*x = Moves{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[18]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1853,7 +1914,7 @@ func (x *Moves) String() string {
 func (*Moves) ProtoMessage() {}
 
 func (x *Moves) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[18]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1866,7 +1927,7 @@ func (x *Moves) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Moves.ProtoReflect.Descriptor instead.
 func (*Moves) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{18}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Moves) GetMoves() []*Move {
@@ -1889,7 +1950,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[19]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1901,7 +1962,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[19]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1914,7 +1975,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{19}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Move) GetShard() uint32 {
@@ -1965,7 +2026,7 @@ type Observe struct {
 
 func (x *Observe) Reset() {
 	*x = Observe{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[20]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1977,7 +2038,7 @@ func (x *Observe) String() string {
 func (*Observe) ProtoMessage() {}
 
 func (x *Observe) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[20]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1990,7 +2051,7 @@ func (x *Observe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observe.ProtoReflect.Descriptor instead.
 func (*Observe) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{20}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Observe) GetName() []byte {
@@ -2032,7 +2093,7 @@ type Leader struct {
 
 func (x *Leader) Reset() {
 	*x = Leader{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[21]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2044,7 +2105,7 @@ func (x *Leader) String() string {
 func (*Leader) ProtoMessage() {}
 
 func (x *Leader) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[21]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2057,7 +2118,7 @@ func (x *Leader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leader.ProtoReflect.Descriptor instead.
 func (*Leader) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{21}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Leader) GetToken() uint64 {
@@ -2095,7 +2156,7 @@ type Listen struct {
 
 func (x *Listen) Reset() {
 	*x = Listen{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[22]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2107,7 +2168,7 @@ func (x *Listen) String() string {
 func (*Listen) ProtoMessage() {}
 
 func (x *Listen) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[22]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2120,7 +2181,7 @@ func (x *Listen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Listen.ProtoReflect.Descriptor instead.
 func (*Listen) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{22}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Listen) GetNode() string {
@@ -2168,7 +2229,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[23]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2180,7 +2241,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[23]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2193,7 +2254,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{23}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Notice) GetToken() uint64 {
@@ -2224,7 +2285,7 @@ type Notices struct {
 
 func (x *Notices) Reset() {
 	*x = Notices{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[24]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2236,7 +2297,7 @@ func (x *Notices) String() string {
 func (*Notices) ProtoMessage() {}
 
 func (x *Notices) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[24]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2249,7 +2310,7 @@ func (x *Notices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notices.ProtoReflect.Descriptor instead.
 func (*Notices) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{24}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Notices) GetEpoch() uint64 {
@@ -2305,7 +2366,7 @@ type ListLocks struct {
 
 func (x *ListLocks) Reset() {
 	*x = ListLocks{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[25]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2317,7 +2378,7 @@ func (x *ListLocks) String() string {
 func (*ListLocks) ProtoMessage() {}
 
 func (x *ListLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[25]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2330,7 +2391,7 @@ func (x *ListLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
 func (*ListLocks) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{25}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListLocks) GetPrefix() []byte {
@@ -2357,7 +2418,7 @@ type LocksPage struct {
 
 func (x *LocksPage) Reset() {
 	*x = LocksPage{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[26]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2369,7 +2430,7 @@ func (x *LocksPage) String() string {
 func (*LocksPage) ProtoMessage() {}
 
 func (x *LocksPage) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[26]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2382,7 +2443,7 @@ func (x *LocksPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocksPage.ProtoReflect.Descriptor instead.
 func (*LocksPage) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{26}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LocksPage) GetLocks() []*LockInfo {
@@ -2413,7 +2474,7 @@ type LockInfo struct {
 
 func (x *LockInfo) Reset() {
 	*x = LockInfo{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[27]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2425,7 +2486,7 @@ func (x *LockInfo) String() string {
 func (*LockInfo) ProtoMessage() {}
 
 func (x *LockInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[27]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2438,7 +2499,7 @@ func (x *LockInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockInfo.ProtoReflect.Descriptor instead.
 func (*LockInfo) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{27}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LockInfo) GetName() []byte {
@@ -2496,7 +2557,7 @@ type LockParty struct {
 
 func (x *LockParty) Reset() {
 	*x = LockParty{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[28]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2508,7 +2569,7 @@ func (x *LockParty) String() string {
 func (*LockParty) ProtoMessage() {}
 
 func (x *LockParty) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[28]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2521,7 +2582,7 @@ func (x *LockParty) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockParty.ProtoReflect.Descriptor instead.
 func (*LockParty) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{28}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LockParty) GetNode() string {
@@ -2570,7 +2631,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[29]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2582,7 +2643,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[29]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2595,7 +2656,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{29}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListJobs) GetPrefix() []byte {
@@ -2622,7 +2683,7 @@ type JobsPage struct {
 
 func (x *JobsPage) Reset() {
 	*x = JobsPage{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[30]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2634,7 +2695,7 @@ func (x *JobsPage) String() string {
 func (*JobsPage) ProtoMessage() {}
 
 func (x *JobsPage) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[30]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2647,7 +2708,7 @@ func (x *JobsPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobsPage.ProtoReflect.Descriptor instead.
 func (*JobsPage) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{30}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *JobsPage) GetJobs() []*JobInfo {
@@ -2676,7 +2737,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[31]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2688,7 +2749,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[31]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2701,7 +2762,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{31}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *JobInfo) GetJob() *fsmpb.Job {
@@ -2747,7 +2808,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[32]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2759,7 +2820,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[32]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2772,7 +2833,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{32}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RenewRequest) GetHeader() *Header {
@@ -2831,7 +2892,7 @@ type SessionRef struct {
 
 func (x *SessionRef) Reset() {
 	*x = SessionRef{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[33]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2843,7 +2904,7 @@ func (x *SessionRef) String() string {
 func (*SessionRef) ProtoMessage() {}
 
 func (x *SessionRef) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[33]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2856,7 +2917,7 @@ func (x *SessionRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRef.ProtoReflect.Descriptor instead.
 func (*SessionRef) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{33}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SessionRef) GetShard() uint32 {
@@ -2915,7 +2976,7 @@ type GrantList struct {
 
 func (x *GrantList) Reset() {
 	*x = GrantList{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[34]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2927,7 +2988,7 @@ func (x *GrantList) String() string {
 func (*GrantList) ProtoMessage() {}
 
 func (x *GrantList) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[34]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2940,7 +3001,7 @@ func (x *GrantList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantList.ProtoReflect.Descriptor instead.
 func (*GrantList) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{34}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GrantList) GetShard() uint32 {
@@ -2992,7 +3053,7 @@ type RenewReply struct {
 
 func (x *RenewReply) Reset() {
 	*x = RenewReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[35]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3004,7 +3065,7 @@ func (x *RenewReply) String() string {
 func (*RenewReply) ProtoMessage() {}
 
 func (x *RenewReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[35]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3017,7 +3078,7 @@ func (x *RenewReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReply.ProtoReflect.Descriptor instead.
 func (*RenewReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{35}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RenewReply) GetAnswers() []RenewReply_Answer {
@@ -3074,7 +3135,7 @@ type ReplicaLog struct {
 
 func (x *ReplicaLog) Reset() {
 	*x = ReplicaLog{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3086,7 +3147,7 @@ func (x *ReplicaLog) String() string {
 func (*ReplicaLog) ProtoMessage() {}
 
 func (x *ReplicaLog) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3099,7 +3160,7 @@ func (x *ReplicaLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaLog.ProtoReflect.Descriptor instead.
 func (*ReplicaLog) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{36}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReplicaLog) GetShard() uint32 {
@@ -3138,7 +3199,7 @@ type VoterState struct {
 
 func (x *VoterState) Reset() {
 	*x = VoterState{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3150,7 +3211,7 @@ func (x *VoterState) String() string {
 func (*VoterState) ProtoMessage() {}
 
 func (x *VoterState) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3163,7 +3224,7 @@ func (x *VoterState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoterState.ProtoReflect.Descriptor instead.
 func (*VoterState) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{37}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *VoterState) GetShard() uint32 {
@@ -3220,7 +3281,7 @@ type SilenceRequest struct {
 
 func (x *SilenceRequest) Reset() {
 	*x = SilenceRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3232,7 +3293,7 @@ func (x *SilenceRequest) String() string {
 func (*SilenceRequest) ProtoMessage() {}
 
 func (x *SilenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3245,7 +3306,7 @@ func (x *SilenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SilenceRequest.ProtoReflect.Descriptor instead.
 func (*SilenceRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{38}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SilenceRequest) GetHeader() *Header {
@@ -3281,7 +3342,7 @@ type SilenceReply struct {
 
 func (x *SilenceReply) Reset() {
 	*x = SilenceReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3293,7 +3354,7 @@ func (x *SilenceReply) String() string {
 func (*SilenceReply) ProtoMessage() {}
 
 func (x *SilenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3306,7 +3367,7 @@ func (x *SilenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SilenceReply.ProtoReflect.Descriptor instead.
 func (*SilenceReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{39}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SilenceReply) GetVoter() *VoterState {
@@ -3350,7 +3411,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3362,7 +3423,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3375,7 +3436,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{40}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *FollowRequest) GetHeader() *Header {
@@ -3418,7 +3479,7 @@ type FollowReply struct {
 
 func (x *FollowReply) Reset() {
 	*x = FollowReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3430,7 +3491,7 @@ func (x *FollowReply) String() string {
 func (*FollowReply) ProtoMessage() {}
 
 func (x *FollowReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3443,7 +3504,7 @@ func (x *FollowReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowReply.ProtoReflect.Descriptor instead.
 func (*FollowReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{41}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *FollowReply) GetOutcome() Outcome {
@@ -3492,7 +3553,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3504,7 +3565,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3517,7 +3578,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{42}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ChangesRequest) GetHeader() *Header {
@@ -3593,7 +3654,7 @@ type ChangesReply struct {
 
 func (x *ChangesReply) Reset() {
 	*x = ChangesReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3605,7 +3666,7 @@ func (x *ChangesReply) String() string {
 func (*ChangesReply) ProtoMessage() {}
 
 func (x *ChangesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3618,7 +3679,7 @@ func (x *ChangesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesReply.ProtoReflect.Descriptor instead.
 func (*ChangesReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{43}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ChangesReply) GetOutcome() Outcome {
@@ -3654,7 +3715,7 @@ type Plan struct {
 
 func (x *Plan) Reset() {
 	*x = Plan{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3666,7 +3727,7 @@ func (x *Plan) String() string {
 func (*Plan) ProtoMessage() {}
 
 func (x *Plan) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3679,7 +3740,7 @@ func (x *Plan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Plan.ProtoReflect.Descriptor instead.
 func (*Plan) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{44}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Plan) GetId() string {
@@ -3766,7 +3827,7 @@ type Restored struct {
 
 func (x *Restored) Reset() {
 	*x = Restored{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3778,7 +3839,7 @@ func (x *Restored) String() string {
 func (*Restored) ProtoMessage() {}
 
 func (x *Restored) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3791,7 +3852,7 @@ func (x *Restored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restored.ProtoReflect.Descriptor instead.
 func (*Restored) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{45}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Restored) GetFromCluster() string {
@@ -3844,7 +3905,7 @@ type ReplicaSet struct {
 
 func (x *ReplicaSet) Reset() {
 	*x = ReplicaSet{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3856,7 +3917,7 @@ func (x *ReplicaSet) String() string {
 func (*ReplicaSet) ProtoMessage() {}
 
 func (x *ReplicaSet) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3869,7 +3930,7 @@ func (x *ReplicaSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaSet.ProtoReflect.Descriptor instead.
 func (*ReplicaSet) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{46}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ReplicaSet) GetReplicas() []*Replica {
@@ -3927,7 +3988,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3939,7 +4000,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3952,7 +4013,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{47}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Recovery) GetBase() uint64 {
@@ -3993,7 +4054,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4005,7 +4066,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4018,7 +4079,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{48}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -4046,7 +4107,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4058,7 +4119,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4071,7 +4132,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{49}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PlanRequest) GetHeader() *Header {
@@ -4100,7 +4161,7 @@ type PlanReply struct {
 
 func (x *PlanReply) Reset() {
 	*x = PlanReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[50]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4112,7 +4173,7 @@ func (x *PlanReply) String() string {
 func (*PlanReply) ProtoMessage() {}
 
 func (x *PlanReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[50]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4125,7 +4186,7 @@ func (x *PlanReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanReply.ProtoReflect.Descriptor instead.
 func (*PlanReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{50}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PlanReply) GetStored() bool {
@@ -4167,7 +4228,7 @@ type ClusterRequest struct {
 
 func (x *ClusterRequest) Reset() {
 	*x = ClusterRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[51]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4179,7 +4240,7 @@ func (x *ClusterRequest) String() string {
 func (*ClusterRequest) ProtoMessage() {}
 
 func (x *ClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[51]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4192,7 +4253,7 @@ func (x *ClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterRequest.ProtoReflect.Descriptor instead.
 func (*ClusterRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{51}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ClusterRequest) GetHeader() *Header {
@@ -4218,7 +4279,7 @@ type ClusterReply struct {
 
 func (x *ClusterReply) Reset() {
 	*x = ClusterReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[52]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4230,7 +4291,7 @@ func (x *ClusterReply) String() string {
 func (*ClusterReply) ProtoMessage() {}
 
 func (x *ClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[52]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4243,7 +4304,7 @@ func (x *ClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterReply.ProtoReflect.Descriptor instead.
 func (*ClusterReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{52}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ClusterReply) GetPlan() *Plan {
@@ -4360,7 +4421,7 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\brevision\x18\x04 \x01(\x04R\brevision\x12\x1c\n" +
 	"\tcompacted\x18\x05 \x01(\x04R\tcompacted\"1\n" +
 	"\bIdentify\x12%\n" +
-	"\x0elagging_shards\x18\x01 \x03(\rR\rlaggingShards\"\xfd\x02\n" +
+	"\x0elagging_shards\x18\x01 \x03(\rR\rlaggingShards\"\xb5\x03\n" +
 	"\bIdentity\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x1a\n" +
@@ -4378,7 +4439,11 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\n" +
 	"unattended\x18\f \x01(\bR\n" +
 	"unattended\x12\x18\n" +
-	"\aoverdue\x18\r \x01(\bR\aoverdue\"#\n" +
+	"\aoverdue\x18\r \x01(\bR\aoverdue\x126\n" +
+	"\town_calls\x18\x0e \x01(\v2\x19.oarlock.wire.v1.OwnCallsR\bownCalls\":\n" +
+	"\bOwnCalls\x12\x16\n" +
+	"\x06steady\x18\x01 \x03(\fR\x06steady\x12\x16\n" +
+	"\x06recent\x18\x02 \x03(\fR\x06recent\"#\n" +
 	"\aBelongs\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\x04R\areplica\"#\n" +
 	"\tBelonging\x12\x16\n" +
@@ -4615,7 +4680,7 @@ func file_node_internal_wire_wire_proto_rawDescGZIP() []byte {
 }
 
 var file_node_internal_wire_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_node_internal_wire_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_node_internal_wire_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_node_internal_wire_wire_proto_goTypes = []any{
 	(Outcome)(0),           // 0: oarlock.wire.v1.Outcome
 	(RenewRequest_Kind)(0), // 1: oarlock.wire.v1.RenewRequest.Kind
@@ -4635,123 +4700,125 @@ var file_node_internal_wire_wire_proto_goTypes = []any{
 	(*ChangesPage)(nil),    // 15: oarlock.wire.v1.ChangesPage
 	(*Identify)(nil),       // 16: oarlock.wire.v1.Identify
 	(*Identity)(nil),       // 17: oarlock.wire.v1.Identity
-	(*Belongs)(nil),        // 18: oarlock.wire.v1.Belongs
-	(*Belonging)(nil),      // 19: oarlock.wire.v1.Belonging
-	(*Preview)(nil),        // 20: oarlock.wire.v1.Preview
-	(*Moves)(nil),          // 21: oarlock.wire.v1.Moves
-	(*Move)(nil),           // 22: oarlock.wire.v1.Move
-	(*Observe)(nil),        // 23: oarlock.wire.v1.Observe
-	(*Leader)(nil),         // 24: oarlock.wire.v1.Leader
-	(*Listen)(nil),         // 25: oarlock.wire.v1.Listen
-	(*Notice)(nil),         // 26: oarlock.wire.v1.Notice
-	(*Notices)(nil),        // 27: oarlock.wire.v1.Notices
-	(*ListLocks)(nil),      // 28: oarlock.wire.v1.ListLocks
-	(*LocksPage)(nil),      // 29: oarlock.wire.v1.LocksPage
-	(*LockInfo)(nil),       // 30: oarlock.wire.v1.LockInfo
-	(*LockParty)(nil),      // 31: oarlock.wire.v1.LockParty
-	(*ListJobs)(nil),       // 32: oarlock.wire.v1.ListJobs
-	(*JobsPage)(nil),       // 33: oarlock.wire.v1.JobsPage
-	(*JobInfo)(nil),        // 34: oarlock.wire.v1.JobInfo
-	(*RenewRequest)(nil),   // 35: oarlock.wire.v1.RenewRequest
-	(*SessionRef)(nil),     // 36: oarlock.wire.v1.SessionRef
-	(*GrantList)(nil),      // 37: oarlock.wire.v1.GrantList
-	(*RenewReply)(nil),     // 38: oarlock.wire.v1.RenewReply
-	(*ReplicaLog)(nil),     // 39: oarlock.wire.v1.ReplicaLog
-	(*VoterState)(nil),     // 40: oarlock.wire.v1.VoterState
-	(*SilenceRequest)(nil), // 41: oarlock.wire.v1.SilenceRequest
-	(*SilenceReply)(nil),   // 42: oarlock.wire.v1.SilenceReply
-	(*FollowRequest)(nil),  // 43: oarlock.wire.v1.FollowRequest
-	(*FollowReply)(nil),    // 44: oarlock.wire.v1.FollowReply
-	(*ChangesRequest)(nil), // 45: oarlock.wire.v1.ChangesRequest
-	(*ChangesReply)(nil),   // 46: oarlock.wire.v1.ChangesReply
-	(*Plan)(nil),           // 47: oarlock.wire.v1.Plan
-	(*Restored)(nil),       // 48: oarlock.wire.v1.Restored
-	(*ReplicaSet)(nil),     // 49: oarlock.wire.v1.ReplicaSet
-	(*Recovery)(nil),       // 50: oarlock.wire.v1.Recovery
-	(*Replica)(nil),        // 51: oarlock.wire.v1.Replica
-	(*PlanRequest)(nil),    // 52: oarlock.wire.v1.PlanRequest
-	(*PlanReply)(nil),      // 53: oarlock.wire.v1.PlanReply
-	(*ClusterRequest)(nil), // 54: oarlock.wire.v1.ClusterRequest
-	(*ClusterReply)(nil),   // 55: oarlock.wire.v1.ClusterReply
-	(*fsmpb.Op)(nil),       // 56: oarlock.fsm.v1.Op
-	(*fsmpb.Result)(nil),   // 57: oarlock.fsm.v1.Result
-	(*fsmpb.Record)(nil),   // 58: oarlock.fsm.v1.Record
-	(*fsmpb.Job)(nil),      // 59: oarlock.fsm.v1.Job
+	(*OwnCalls)(nil),       // 18: oarlock.wire.v1.OwnCalls
+	(*Belongs)(nil),        // 19: oarlock.wire.v1.Belongs
+	(*Belonging)(nil),      // 20: oarlock.wire.v1.Belonging
+	(*Preview)(nil),        // 21: oarlock.wire.v1.Preview
+	(*Moves)(nil),          // 22: oarlock.wire.v1.Moves
+	(*Move)(nil),           // 23: oarlock.wire.v1.Move
+	(*Observe)(nil),        // 24: oarlock.wire.v1.Observe
+	(*Leader)(nil),         // 25: oarlock.wire.v1.Leader
+	(*Listen)(nil),         // 26: oarlock.wire.v1.Listen
+	(*Notice)(nil),         // 27: oarlock.wire.v1.Notice
+	(*Notices)(nil),        // 28: oarlock.wire.v1.Notices
+	(*ListLocks)(nil),      // 29: oarlock.wire.v1.ListLocks
+	(*LocksPage)(nil),      // 30: oarlock.wire.v1.LocksPage
+	(*LockInfo)(nil),       // 31: oarlock.wire.v1.LockInfo
+	(*LockParty)(nil),      // 32: oarlock.wire.v1.LockParty
+	(*ListJobs)(nil),       // 33: oarlock.wire.v1.ListJobs
+	(*JobsPage)(nil),       // 34: oarlock.wire.v1.JobsPage
+	(*JobInfo)(nil),        // 35: oarlock.wire.v1.JobInfo
+	(*RenewRequest)(nil),   // 36: oarlock.wire.v1.RenewRequest
+	(*SessionRef)(nil),     // 37: oarlock.wire.v1.SessionRef
+	(*GrantList)(nil),      // 38: oarlock.wire.v1.GrantList
+	(*RenewReply)(nil),     // 39: oarlock.wire.v1.RenewReply
+	(*ReplicaLog)(nil),     // 40: oarlock.wire.v1.ReplicaLog
+	(*VoterState)(nil),     // 41: oarlock.wire.v1.VoterState
+	(*SilenceRequest)(nil), // 42: oarlock.wire.v1.SilenceRequest
+	(*SilenceReply)(nil),   // 43: oarlock.wire.v1.SilenceReply
+	(*FollowRequest)(nil),  // 44: oarlock.wire.v1.FollowRequest
+	(*FollowReply)(nil),    // 45: oarlock.wire.v1.FollowReply
+	(*ChangesRequest)(nil), // 46: oarlock.wire.v1.ChangesRequest
+	(*ChangesReply)(nil),   // 47: oarlock.wire.v1.ChangesReply
+	(*Plan)(nil),           // 48: oarlock.wire.v1.Plan
+	(*Restored)(nil),       // 49: oarlock.wire.v1.Restored
+	(*ReplicaSet)(nil),     // 50: oarlock.wire.v1.ReplicaSet
+	(*Recovery)(nil),       // 51: oarlock.wire.v1.Recovery
+	(*Replica)(nil),        // 52: oarlock.wire.v1.Replica
+	(*PlanRequest)(nil),    // 53: oarlock.wire.v1.PlanRequest
+	(*PlanReply)(nil),      // 54: oarlock.wire.v1.PlanReply
+	(*ClusterRequest)(nil), // 55: oarlock.wire.v1.ClusterRequest
+	(*ClusterReply)(nil),   // 56: oarlock.wire.v1.ClusterReply
+	(*fsmpb.Op)(nil),       // 57: oarlock.fsm.v1.Op
+	(*fsmpb.Result)(nil),   // 58: oarlock.fsm.v1.Result
+	(*fsmpb.Record)(nil),   // 59: oarlock.fsm.v1.Record
+	(*fsmpb.Job)(nil),      // 60: oarlock.fsm.v1.Job
 }
 var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	3,  // 0: oarlock.wire.v1.OwnerRequest.header:type_name -> oarlock.wire.v1.Header
-	56, // 1: oarlock.wire.v1.OwnerRequest.op:type_name -> oarlock.fsm.v1.Op
+	57, // 1: oarlock.wire.v1.OwnerRequest.op:type_name -> oarlock.fsm.v1.Op
 	8,  // 2: oarlock.wire.v1.OwnerRequest.await:type_name -> oarlock.wire.v1.Await
 	9,  // 3: oarlock.wire.v1.OwnerRequest.read:type_name -> oarlock.wire.v1.Read
 	16, // 4: oarlock.wire.v1.OwnerRequest.identify:type_name -> oarlock.wire.v1.Identify
-	23, // 5: oarlock.wire.v1.OwnerRequest.observe:type_name -> oarlock.wire.v1.Observe
-	25, // 6: oarlock.wire.v1.OwnerRequest.listen:type_name -> oarlock.wire.v1.Listen
-	28, // 7: oarlock.wire.v1.OwnerRequest.list_locks:type_name -> oarlock.wire.v1.ListLocks
-	32, // 8: oarlock.wire.v1.OwnerRequest.list_jobs:type_name -> oarlock.wire.v1.ListJobs
+	24, // 5: oarlock.wire.v1.OwnerRequest.observe:type_name -> oarlock.wire.v1.Observe
+	26, // 6: oarlock.wire.v1.OwnerRequest.listen:type_name -> oarlock.wire.v1.Listen
+	29, // 7: oarlock.wire.v1.OwnerRequest.list_locks:type_name -> oarlock.wire.v1.ListLocks
+	33, // 8: oarlock.wire.v1.OwnerRequest.list_jobs:type_name -> oarlock.wire.v1.ListJobs
 	11, // 9: oarlock.wire.v1.OwnerRequest.list_records:type_name -> oarlock.wire.v1.ListRecords
 	13, // 10: oarlock.wire.v1.OwnerRequest.former:type_name -> oarlock.wire.v1.Former
-	18, // 11: oarlock.wire.v1.OwnerRequest.belongs:type_name -> oarlock.wire.v1.Belongs
-	20, // 12: oarlock.wire.v1.OwnerRequest.preview:type_name -> oarlock.wire.v1.Preview
+	19, // 11: oarlock.wire.v1.OwnerRequest.belongs:type_name -> oarlock.wire.v1.Belongs
+	21, // 12: oarlock.wire.v1.OwnerRequest.preview:type_name -> oarlock.wire.v1.Preview
 	0,  // 13: oarlock.wire.v1.OwnerReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	57, // 14: oarlock.wire.v1.OwnerReply.result:type_name -> oarlock.fsm.v1.Result
+	58, // 14: oarlock.wire.v1.OwnerReply.result:type_name -> oarlock.fsm.v1.Result
 	10, // 15: oarlock.wire.v1.OwnerReply.read:type_name -> oarlock.wire.v1.ReadResult
 	17, // 16: oarlock.wire.v1.OwnerReply.identity:type_name -> oarlock.wire.v1.Identity
-	24, // 17: oarlock.wire.v1.OwnerReply.leader:type_name -> oarlock.wire.v1.Leader
-	27, // 18: oarlock.wire.v1.OwnerReply.notices:type_name -> oarlock.wire.v1.Notices
-	29, // 19: oarlock.wire.v1.OwnerReply.locks:type_name -> oarlock.wire.v1.LocksPage
-	33, // 20: oarlock.wire.v1.OwnerReply.jobs:type_name -> oarlock.wire.v1.JobsPage
+	25, // 17: oarlock.wire.v1.OwnerReply.leader:type_name -> oarlock.wire.v1.Leader
+	28, // 18: oarlock.wire.v1.OwnerReply.notices:type_name -> oarlock.wire.v1.Notices
+	30, // 19: oarlock.wire.v1.OwnerReply.locks:type_name -> oarlock.wire.v1.LocksPage
+	34, // 20: oarlock.wire.v1.OwnerReply.jobs:type_name -> oarlock.wire.v1.JobsPage
 	12, // 21: oarlock.wire.v1.OwnerReply.records:type_name -> oarlock.wire.v1.RecordsPage
 	15, // 22: oarlock.wire.v1.OwnerReply.changes:type_name -> oarlock.wire.v1.ChangesPage
-	19, // 23: oarlock.wire.v1.OwnerReply.belonging:type_name -> oarlock.wire.v1.Belonging
-	21, // 24: oarlock.wire.v1.OwnerReply.moves:type_name -> oarlock.wire.v1.Moves
-	31, // 25: oarlock.wire.v1.OwnerReply.behind:type_name -> oarlock.wire.v1.LockParty
+	20, // 23: oarlock.wire.v1.OwnerReply.belonging:type_name -> oarlock.wire.v1.Belonging
+	22, // 24: oarlock.wire.v1.OwnerReply.moves:type_name -> oarlock.wire.v1.Moves
+	32, // 25: oarlock.wire.v1.OwnerReply.behind:type_name -> oarlock.wire.v1.LockParty
 	3,  // 26: oarlock.wire.v1.BatchRequest.header:type_name -> oarlock.wire.v1.Header
 	5,  // 27: oarlock.wire.v1.BatchReply.replies:type_name -> oarlock.wire.v1.OwnerReply
-	58, // 28: oarlock.wire.v1.ReadResult.record:type_name -> oarlock.fsm.v1.Record
-	58, // 29: oarlock.wire.v1.RecordsPage.records:type_name -> oarlock.fsm.v1.Record
-	58, // 30: oarlock.wire.v1.Change.record:type_name -> oarlock.fsm.v1.Record
-	58, // 31: oarlock.wire.v1.Change.prev:type_name -> oarlock.fsm.v1.Record
+	59, // 28: oarlock.wire.v1.ReadResult.record:type_name -> oarlock.fsm.v1.Record
+	59, // 29: oarlock.wire.v1.RecordsPage.records:type_name -> oarlock.fsm.v1.Record
+	59, // 30: oarlock.wire.v1.Change.record:type_name -> oarlock.fsm.v1.Record
+	59, // 31: oarlock.wire.v1.Change.prev:type_name -> oarlock.fsm.v1.Record
 	14, // 32: oarlock.wire.v1.ChangesPage.changes:type_name -> oarlock.wire.v1.Change
-	22, // 33: oarlock.wire.v1.Moves.moves:type_name -> oarlock.wire.v1.Move
-	8,  // 34: oarlock.wire.v1.Listen.only:type_name -> oarlock.wire.v1.Await
-	26, // 35: oarlock.wire.v1.Notices.notices:type_name -> oarlock.wire.v1.Notice
-	30, // 36: oarlock.wire.v1.LocksPage.locks:type_name -> oarlock.wire.v1.LockInfo
-	31, // 37: oarlock.wire.v1.LockInfo.holders:type_name -> oarlock.wire.v1.LockParty
-	31, // 38: oarlock.wire.v1.LockInfo.waiters:type_name -> oarlock.wire.v1.LockParty
-	34, // 39: oarlock.wire.v1.JobsPage.jobs:type_name -> oarlock.wire.v1.JobInfo
-	59, // 40: oarlock.wire.v1.JobInfo.job:type_name -> oarlock.fsm.v1.Job
-	3,  // 41: oarlock.wire.v1.RenewRequest.header:type_name -> oarlock.wire.v1.Header
-	36, // 42: oarlock.wire.v1.RenewRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
-	1,  // 43: oarlock.wire.v1.RenewRequest.kind:type_name -> oarlock.wire.v1.RenewRequest.Kind
-	2,  // 44: oarlock.wire.v1.RenewReply.answers:type_name -> oarlock.wire.v1.RenewReply.Answer
-	40, // 45: oarlock.wire.v1.RenewReply.voters:type_name -> oarlock.wire.v1.VoterState
-	36, // 46: oarlock.wire.v1.RenewReply.logged:type_name -> oarlock.wire.v1.SessionRef
-	37, // 47: oarlock.wire.v1.RenewReply.grants:type_name -> oarlock.wire.v1.GrantList
-	39, // 48: oarlock.wire.v1.RenewReply.logs:type_name -> oarlock.wire.v1.ReplicaLog
-	3,  // 49: oarlock.wire.v1.SilenceRequest.header:type_name -> oarlock.wire.v1.Header
-	36, // 50: oarlock.wire.v1.SilenceRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
-	40, // 51: oarlock.wire.v1.SilenceReply.voter:type_name -> oarlock.wire.v1.VoterState
-	3,  // 52: oarlock.wire.v1.FollowRequest.header:type_name -> oarlock.wire.v1.Header
-	0,  // 53: oarlock.wire.v1.FollowReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	3,  // 54: oarlock.wire.v1.ChangesRequest.header:type_name -> oarlock.wire.v1.Header
-	0,  // 55: oarlock.wire.v1.ChangesReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	15, // 56: oarlock.wire.v1.ChangesReply.page:type_name -> oarlock.wire.v1.ChangesPage
-	49, // 57: oarlock.wire.v1.Plan.sets:type_name -> oarlock.wire.v1.ReplicaSet
-	49, // 58: oarlock.wire.v1.Plan.layout:type_name -> oarlock.wire.v1.ReplicaSet
-	48, // 59: oarlock.wire.v1.Plan.restored:type_name -> oarlock.wire.v1.Restored
-	51, // 60: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
-	51, // 61: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
-	50, // 62: oarlock.wire.v1.ReplicaSet.recovery:type_name -> oarlock.wire.v1.Recovery
-	3,  // 63: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
-	47, // 64: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
-	47, // 65: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
-	3,  // 66: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
-	47, // 67: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
-	68, // [68:68] is the sub-list for method output_type
-	68, // [68:68] is the sub-list for method input_type
-	68, // [68:68] is the sub-list for extension type_name
-	68, // [68:68] is the sub-list for extension extendee
-	0,  // [0:68] is the sub-list for field type_name
+	18, // 33: oarlock.wire.v1.Identity.own_calls:type_name -> oarlock.wire.v1.OwnCalls
+	23, // 34: oarlock.wire.v1.Moves.moves:type_name -> oarlock.wire.v1.Move
+	8,  // 35: oarlock.wire.v1.Listen.only:type_name -> oarlock.wire.v1.Await
+	27, // 36: oarlock.wire.v1.Notices.notices:type_name -> oarlock.wire.v1.Notice
+	31, // 37: oarlock.wire.v1.LocksPage.locks:type_name -> oarlock.wire.v1.LockInfo
+	32, // 38: oarlock.wire.v1.LockInfo.holders:type_name -> oarlock.wire.v1.LockParty
+	32, // 39: oarlock.wire.v1.LockInfo.waiters:type_name -> oarlock.wire.v1.LockParty
+	35, // 40: oarlock.wire.v1.JobsPage.jobs:type_name -> oarlock.wire.v1.JobInfo
+	60, // 41: oarlock.wire.v1.JobInfo.job:type_name -> oarlock.fsm.v1.Job
+	3,  // 42: oarlock.wire.v1.RenewRequest.header:type_name -> oarlock.wire.v1.Header
+	37, // 43: oarlock.wire.v1.RenewRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
+	1,  // 44: oarlock.wire.v1.RenewRequest.kind:type_name -> oarlock.wire.v1.RenewRequest.Kind
+	2,  // 45: oarlock.wire.v1.RenewReply.answers:type_name -> oarlock.wire.v1.RenewReply.Answer
+	41, // 46: oarlock.wire.v1.RenewReply.voters:type_name -> oarlock.wire.v1.VoterState
+	37, // 47: oarlock.wire.v1.RenewReply.logged:type_name -> oarlock.wire.v1.SessionRef
+	38, // 48: oarlock.wire.v1.RenewReply.grants:type_name -> oarlock.wire.v1.GrantList
+	40, // 49: oarlock.wire.v1.RenewReply.logs:type_name -> oarlock.wire.v1.ReplicaLog
+	3,  // 50: oarlock.wire.v1.SilenceRequest.header:type_name -> oarlock.wire.v1.Header
+	37, // 51: oarlock.wire.v1.SilenceRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
+	41, // 52: oarlock.wire.v1.SilenceReply.voter:type_name -> oarlock.wire.v1.VoterState
+	3,  // 53: oarlock.wire.v1.FollowRequest.header:type_name -> oarlock.wire.v1.Header
+	0,  // 54: oarlock.wire.v1.FollowReply.outcome:type_name -> oarlock.wire.v1.Outcome
+	3,  // 55: oarlock.wire.v1.ChangesRequest.header:type_name -> oarlock.wire.v1.Header
+	0,  // 56: oarlock.wire.v1.ChangesReply.outcome:type_name -> oarlock.wire.v1.Outcome
+	15, // 57: oarlock.wire.v1.ChangesReply.page:type_name -> oarlock.wire.v1.ChangesPage
+	50, // 58: oarlock.wire.v1.Plan.sets:type_name -> oarlock.wire.v1.ReplicaSet
+	50, // 59: oarlock.wire.v1.Plan.layout:type_name -> oarlock.wire.v1.ReplicaSet
+	49, // 60: oarlock.wire.v1.Plan.restored:type_name -> oarlock.wire.v1.Restored
+	52, // 61: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
+	52, // 62: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
+	51, // 63: oarlock.wire.v1.ReplicaSet.recovery:type_name -> oarlock.wire.v1.Recovery
+	3,  // 64: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
+	48, // 65: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
+	48, // 66: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
+	3,  // 67: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
+	48, // 68: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
+	69, // [69:69] is the sub-list for method output_type
+	69, // [69:69] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_node_internal_wire_wire_proto_init() }
@@ -4792,7 +4859,7 @@ func file_node_internal_wire_wire_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_internal_wire_wire_proto_rawDesc), len(file_node_internal_wire_wire_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   53,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

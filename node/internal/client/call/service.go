@@ -52,8 +52,6 @@ type Request struct {
 type Service struct {
 	// Shards is the target whose keys are held by the owners of their shards.
 	Shards *Target
-	// Problems become part of the node's health.
-	Problems Problems
 
 	rt           *base.Runtime
 	peers        *peer.Client
@@ -147,9 +145,6 @@ func (t *Target) Route() Route { return t.route }
 
 // Logger returns the logger of the target's node.
 func (t *Target) Logger() hclog.Logger { return t.service.rt.Log }
-
-// Problems returns the problems of the target's node.
-func (t *Target) Problems() *Problems { return &t.service.Problems }
 
 // Handle registers fn for a method until remove is called.
 func (t *Target) Handle(method string, fn Func) (remove func(), err error) {

@@ -111,8 +111,8 @@ func (c *check) finishReport() {
 		byNode[d.Node] = append(byNode[d.Node], d)
 	}
 	for node, different := range byNode {
-		for _, text := range describeDifferences(different) {
-			c.addProblem(node, text)
+		for _, f := range describeDifferences(different) {
+			c.addProblem(node, f.String())
 		}
 	}
 	r := &c.report

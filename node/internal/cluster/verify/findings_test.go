@@ -33,7 +33,7 @@ func TestReasonToRebuild(t *testing.T) {
 // Health promises no rebuild after an I/O error.
 func TestDescribeFiles_Advice(t *testing.T) {
 	for text, want := range map[string]bool{"checksum mismatch": true, syscall.EIO.Error(): false} {
-		if got := describeFiles([]string{text}); strings.Contains(got, "rebuild itself") != want {
+		if got := describeFiles([]string{text}).String(); strings.Contains(got, "rebuild itself") != want {
 			t.Errorf("got %q, want a mention of a rebuild: %t", got, want)
 		}
 	}

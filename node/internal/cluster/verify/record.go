@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -133,7 +134,7 @@ func (s *Service) exists(id replicaID) bool {
 }
 
 // describeDifferences describes the differences of one node.
-func describeDifferences(all []difference) (texts []string) {
+func describeDifferences(all []difference) (found []finding.Finding) {
 	var outvoted, undecided []int
 	for _, d := range all {
 		if d.NoMajority {
@@ -143,12 +144,13 @@ func describeDifferences(all []difference) (texts []string) {
 		}
 	}
 	if len(outvoted) > 0 {
-		texts = append(texts, fmt.Sprintf("its copy of %s differs from the majority: %s", listShards(outvoted), runbook))
+		found = append(found, finding.New(finding.ReplicaDiffers, "its copy of %s differs from the majority", listShards(outvoted)).Advise(runbook))
 	}
 	if len(undecided) > 0 {
-		texts = append(texts, fmt.Sprintf("its copy of %s differs from another copy, and no majority shows which is right: %s", listShards(undecided), runbook))
+		f := finding.New(finding.ReplicaDiffers, "its copy of %s differs from another copy, and no majority shows which is right", listShards(undecided))
+		found = append(found, f.Advise(runbook))
 	}
-	return texts
+	return found
 }
 
 func listShards(shards []int) string {

@@ -8,7 +8,6 @@ import (
 	"os"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -92,13 +91,13 @@ func kinds() []kind {
 // Every kind of work that has a function is in the table.
 func TestKinds_AreComplete(t *testing.T) {
 	source := must(os.ReadFile("../../base/failures.go"))
-	declarations := regexp.MustCompile(`WorkKind = "(\w+)"(.*)`).FindAllStringSubmatch(string(source), -1)
+	declarations := regexp.MustCompile(`WorkKind = "(\w+)"`).FindAllStringSubmatch(string(source), -1)
 	if len(declarations) == 0 {
 		t.Fatal("found no kinds of work")
 	}
 	for _, d := range declarations {
 		hasRow := slices.ContainsFunc(kinds(), func(k kind) bool { return string(k.work.Kind) == d[1] })
-		if !hasRow && !strings.Contains(d[2], "only for SetWarning") {
+		if !hasRow {
 			t.Errorf("the kind %q has no row", d[1])
 		}
 	}

@@ -26,11 +26,13 @@ type Registry struct {
 	ending map[*worker]struct{} // calls that start nothing new and wait for their last callbacks
 	// lastEnded is when a call of the program last ended, as time since boot.
 	lastEnded time.Duration
+	// ended has the same time for each name whose call has ended within about rolloutTime.
+	ended map[string]time.Duration
 }
 
 // NewRegistry returns a registry without workers.
 func NewRegistry(rt *base.Runtime, peers *peer.Client) *Registry {
-	return &Registry{rt: rt, peers: peers, calls: map[*worker]struct{}{}, ending: map[*worker]struct{}{}}
+	return &Registry{rt: rt, peers: peers, calls: map[*worker]struct{}{}, ending: map[*worker]struct{}{}, ended: map[string]time.Duration{}}
 }
 
 func (reg *Registry) register(w *worker) {
@@ -48,6 +50,8 @@ func (reg *Registry) unregister(w *worker) {
 	reg.ending[w] = struct{}{}
 	if w.belongsToProgram() {
 		reg.lastEnded = reg.rt.Clock.Fast()
+		reg.ended[w.name] = reg.lastEnded
+		reg.pruneEndedLocked()
 	}
 }
 

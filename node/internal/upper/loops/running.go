@@ -9,6 +9,8 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/cron"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
@@ -22,7 +24,9 @@ const (
 
 // A release may have dropped its last loop, so the warning cannot depend on a call of sweep.Loop.Run.
 func init() {
-	bridge.UnattendedLoops = func(ctx context.Context, n bridge.Node) []string { return unattended(ctx, n.(*node.Node)) }
+	bridge.Unattended = append(bridge.Unattended, func(ctx context.Context, n bridge.Node) []finding.Finding {
+		return unattended(ctx, n.(*node.Node))
+	})
 }
 
 // DeclarationTopic is the topic of node.Node.Ask under which a process describes when and where it runs a loop.
@@ -62,30 +66,31 @@ func findAnswer(ctx context.Context, n *node.Node, topic string, question []byte
 	return nil, false, nil
 }
 
-// unattended implements bridge.UnattendedLoops. It leaves out the loops that it cannot read, because Health names
-// the shards that do not answer.
-func unattended(ctx context.Context, n *node.Node) []string {
+// unattended reports the loops with a due round that no process runs. It leaves out the loops that it cannot read,
+// because Health names the shards that do not answer.
+func unattended(ctx context.Context, n *node.Node) []finding.Finding {
 	schedules, _ := bridge.CollectShards(n, func(s *node.Shard) ([]string, error) { return scheduledLoops(ctx, s) })
-	warnings := syncx.Map(schedules, func(name string) string {
+	found := syncx.Map(schedules, func(name string) []finding.Finding {
 		if runsHere(n, name) {
-			return ""
+			return nil
 		}
 		// This read is much cheaper than the positions, and rules out nearly all loops.
 		schedule, err := cron.Get(ctx, n, ScheduleName(name))
 		if err != nil || schedule.Nodes > 0 || schedule.Overdue < minAllowance {
-			return ""
+			return nil
 		}
 		v, err := readView(ctx, n, name)
 		if err != nil || v.schedule == nil || v.isRetired() {
-			return ""
+			return nil
 		}
 		if s := v.summarize(); s.Late == 0 || s.Next.IsZero() || IsRunning(ctx, n, name) {
-			return ""
+			return nil
 		}
-		return fmt.Sprintf("no process runs loop %q, although its round of %s is due: run the loop, or delete it",
-			name, schedule.Next.Format(time.RFC3339))
+		text := fmt.Sprintf("no process runs loop %q, although its round of %s is due", name, schedule.Next.Format(time.RFC3339))
+		f := base.Work{Kind: base.WorkLoop, Name: name}.Finding(finding.LoopUnattended, text)
+		return []finding.Finding{f.Advise("run the loop, or delete it")}
 	})
-	return slices.DeleteFunc(warnings, func(text string) bool { return text == "" })
+	return finding.Limit(slices.Concat(found...), "loops that no process runs")
 }
 
 // scheduledLoops returns the names of the loops whose schedules are in a shard.

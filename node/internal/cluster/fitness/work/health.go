@@ -1,7 +1,9 @@
 package work
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -9,6 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 )
 
 // healthPatience is how long a set must fail before the cluster is degraded. It is no less than the time
@@ -33,10 +36,10 @@ func (m *Monitor) Summaries() (all []Summary) {
 	return all
 }
 
-// FailingEverywhere returns the sets that have several keys, all of which keep failing. It asks no peer
+// FailingEverywhere reports the sets that have several keys, all of which keep failing. It asks no peer
 // unless some node has announced warnings. It returns nothing beside a peer that is silent or of an earlier
 // release, because its keys may work.
-func (m *Monitor) FailingEverywhere(ctx context.Context) []Name {
+func (m *Monitor) FailingEverywhere(ctx context.Context) (all []finding.Finding) {
 	warns := func(p membership.Member) bool { return p.HasWarnings && p.State == membership.Alive }
 	warning := len(m.peers.Gossip.Select(warns))
 	if warning == 0 {
@@ -51,7 +54,16 @@ func (m *Monitor) FailingEverywhere(ctx context.Context) []Name {
 	if !found.complete() {
 		return nil
 	}
-	return allFailing(slices.Concat(own, found.reports))
+	parts := map[base.WorkKind]string{base.WorkOwn: "shards", base.WorkPool: "partitions"}
+	for _, set := range allFailing(slices.Concat(own, found.reports)) {
+		text := fmt.Sprintf("all %s of %v keep failing", cmp.Or(parts[set.Kind], "keys"), set)
+		all = append(all, set.finding(finding.AllKeysFailing, text))
+	}
+	return all
+}
+
+func (n Name) finding(code finding.Code, text string) finding.Finding {
+	return base.Work{Kind: n.Kind, Name: n.Name}.Finding(code, text)
 }
 
 func allFailing(reports []report) []Name {
