@@ -3,11 +3,14 @@
 package app_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime/debug"
+	"runtime/pprof"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -22,6 +25,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
+// taskReport is what release 0.12.0 leaves behind. Its key is plain, so it needs no secret.
 const taskReport = "panic: bug\n\n" + `goroutine 7 [running labels:{"oarlock.key": "acme", "oarlock.kind": "task", "oarlock.name": "tenants"}]:` + "\n"
 
 // startAfter starts a service in a directory with the given files, and returns its warnings about crashes and its log.
@@ -118,10 +122,70 @@ func TestCrash_WarningOutlastsThePause(t *testing.T) {
 	})
 }
 
+// Only the next process of the same directory can read the key of a crash. Profiles and reports never show it.
+func TestCrash_EncryptsKeys(t *testing.T) {
+	const blamed = `the task of set "tenants" for key "acme" has crashed the process`
+	start := func(dir string) *base.Runtime {
+		rt := &base.Runtime{Config: base.Config{Dir: dir}, Log: hclog.NewNullLogger()}
+		app.GuardAgainstCrashes(rt)
+		return rt
+	}
+	for name, c := range map[string]struct {
+		godebug          string
+		withoutDir       bool
+		blocked, deleted string // files that are unusable before the crash, and that are lost after it
+		wantLabel        bool
+		wantWarning      string
+	}{
+		"Defaults":       {wantLabel: true, wantWarning: blamed},
+		"LabelsTurnedOn": {godebug: "tracebacklabels=1", wantLabel: true, wantWarning: blamed},
+		"HistoryDeleted": {deleted: "crashes.json", wantLabel: true, wantWarning: blamed},
+		"SecretDeleted":  {deleted: "crash.secret", wantLabel: true},
+		"SecretUnusable": {blocked: "crash.secret"},
+		"NoLabels":       {godebug: "tracebacklabels=0"},
+		"NoDirectory":    {withoutDir: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv("GODEBUG", c.godebug)
+			dir := t.TempDir()
+			if err := os.MkdirAll(filepath.Join(dir, c.blocked), 0o700); err != nil {
+				t.Fatal(err)
+			}
+			guarded := dir
+			if c.withoutDir {
+				guarded = ""
+			}
+			var profile bytes.Buffer
+			w := base.Work{Kind: base.WorkTask, Name: "tenants", Key: "acme"}
+			err := start(guarded).Call(t.Context(), w, func(context.Context) error {
+				report := debug.Stack()
+				profile.Write(report)
+				return errors.Join(pprof.Lookup("goroutine").WriteTo(&profile, 1), os.WriteFile(filepath.Join(dir, "crash.txt"), report, 0o600))
+			})
+			if err == nil && c.deleted != "" {
+				err = os.Remove(filepath.Join(dir, c.deleted))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := profile.String(); strings.Contains(got, w.Key) || strings.Contains(got, "oarlock.encrypted_key") != c.wantLabel {
+				t.Errorf("want no key, and an encrypted key: %v; got the report and the profile:\n%s", c.wantLabel, got)
+			}
+			var got string
+			for _, f := range start(dir).Findings.List() {
+				got += f.Text
+			}
+			if got != c.wantWarning {
+				t.Errorf("got the warnings %q, want %q", got, c.wantWarning)
+			}
+		})
+	}
+}
+
 // Trouble with the files is logged, and the service starts.
 func TestRun_UnusableCrashFiles(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"crashes.json", "crashes.json/directory", "last-crash.txt/directory"} {
+	for _, name := range []string{"crashes.json", "crashes.json/directory", "crash.secret/directory", "last-crash.txt/directory"} {
 		_, log := startAfter(t, t.TempDir(), map[string]string{name: "garbage", "crash.txt": taskReport})
 		if !strings.Contains(log, "cannot keep track of crashes") {
 			t.Errorf("with the file %s: got no warning in:\n%s", name, log)

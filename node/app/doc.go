@@ -50,8 +50,13 @@
 // node.ErrOverloaded.
 //
 // The node finds the key in Go's crash report. Loops, tasks, Sync, entities, schedules, pools, Own and Lead
-// run under the pprof labels oarlock.kind, oarlock.name and oarlock.key, beside the labels of your context.
-// CPU profiles have these labels too. This package adds tracebacklabels=1 to GODEBUG, so stack traces show keys.
+// run under the pprof labels oarlock.kind and oarlock.name, beside the labels of your context. The name is
+// empty for Lead, because an election's name may contain a key. This package adds the label oarlock.encrypted_key,
+// which differs for each call, and whose secret stays in the data directory. It also adds tracebacklabels=1 to
+// GODEBUG, so that the report has the labels.
+//
+// To turn both off, set tracebacklabels=0 in GODEBUG, or in the go.mod of a module for Go 1.27 or later. A crash
+// then names no key.
 //
 // A goroutine keeps the labels of the call that has started it, and its crash blames that key. So start the
 // goroutines that serve all keys in your set-up function.

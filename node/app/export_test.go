@@ -17,5 +17,10 @@ func Adopt(ctx context.Context, n *node.Node, ephemeral bool, server *http.Serve
 	return s
 }
 
+// AllowsTracebackLabels judges the settings of GODEBUG and of the build.
+func AllowsTracebackLabels(environment, built string) bool {
+	return allowsTracebackLabels(environment, built)
+}
+
 // GuardAgainstCrashes is what Open and Run do about the crashes of earlier processes.
 func GuardAgainstCrashes(rt *base.Runtime) { guardAgainstCrashes(rt) }

@@ -53,11 +53,12 @@ type Runtime struct {
 	// Fail stops the node because it cannot continue. It does not block.
 	Fail func(error)
 
-	suspects atomic.Pointer[crash.Suspects]
-	timings  atomic.Pointer[timing.Timings]
-	cancel   context.CancelCauseFunc
-	lines    logbridge.Lines
-	repeats  logbridge.Repeats
+	suspects  atomic.Pointer[crash.Suspects]
+	encrypter atomic.Pointer[crash.Encrypter] // nil unless something reads this process's crash report
+	timings   atomic.Pointer[timing.Timings]
+	cancel    context.CancelCauseFunc
+	lines     logbridge.Lines
+	repeats   logbridge.Repeats
 
 	mu       sync.Mutex // guards the fields below
 	stopping bool

@@ -12,10 +12,14 @@ import (
 
 // The names of the pprof labels. They are sorted, which saves pprof.Labels that work.
 const (
-	keyLabel  = "oarlock.key"
+	keyLabel  = "oarlock.encrypted_key"
 	kindLabel = "oarlock.kind"
 	nameLabel = "oarlock.name"
 )
+
+// plainKeyLabel has the key in the report that release 0.12.0 leaves in the data directory. That release would
+// show a ciphertext under this name as a key after a rollback.
+const plainKeyLabel = "oarlock.key"
 
 var (
 	// sentSignal matches the start of a report that an operator or a watchdog has asked for. The goroutine that
@@ -46,9 +50,13 @@ func (l Label) Work() (kind, name string, keys []string) {
 	return l.Kind, decode(l.Name)[0], decode(l.Key)
 }
 
-// Set returns the label for package pprof.
-func (l Label) Set() pprof.LabelSet {
-	return pprof.Labels(keyLabel, l.Key, kindLabel, l.Kind, nameLabel, l.Name)
+// Set returns the labels for package pprof: the kind and a name that anyone may read, and all of l in encrypted
+// form unless e is nil.
+func (l Label) Set(publicName string, e *Encrypter) pprof.LabelSet {
+	if e == nil {
+		return pprof.Labels(kindLabel, l.Kind, nameLabel, publicName)
+	}
+	return pprof.Labels(keyLabel, e.encrypt(l), kindLabel, l.Kind, nameLabel, publicName)
 }
 
 // split returns a label for each key.
@@ -60,27 +68,30 @@ func (l Label) split() (all []Label) {
 }
 
 // Blame returns the label of the goroutine that crashed, which is the first goroutine in Go's crash report.
-// It returns the zero value if no labeled call has caused the crash.
-func Blame(report io.Reader) Label {
+// It returns the zero value if no labeled call has caused the crash, or if the secret does not decrypt its key.
+func Blame(report io.Reader, secret []byte) Label {
 	for lines := bufio.NewReader(report); ; {
 		line, err := lines.ReadString('\n')
 		switch {
 		case err != nil, sentSignal.MatchString(line):
 			return Label{}
 		case activeGoroutine.MatchString(line):
-			return parseHeader(line)
+			return parseHeader(line, secret)
 		case strings.HasPrefix(line, "goroutine "): // Go indents the further lines of a panic's value.
 			return Label{}
 		}
 	}
 }
 
-func parseHeader(line string) Label {
+func parseHeader(line string, secret []byte) Label {
 	values := map[string]string{}
 	for _, pair := range labelPair.FindAllStringSubmatch(line, -1) {
 		values[decode(pair[1])[0]] = decode(pair[2])[0]
 	}
-	return Label{Kind: values[kindLabel], Name: values[nameLabel], Key: values[keyLabel]}
+	if key, ok := values[plainKeyLabel]; ok {
+		return Label{Kind: values[kindLabel], Name: values[nameLabel], Key: key}
+	}
+	return decrypt(secret, values[keyLabel])
 }
 
 func encode(texts ...string) string {

@@ -17,6 +17,7 @@ import (
 	"github.com/oarlock/oarlock/node/discovery"
 	"github.com/oarlock/oarlock/node/entity"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/crash"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/pool"
@@ -28,6 +29,9 @@ func TestMain(m *testing.M) {
 	os.Setenv("GODEBUG", os.Getenv("GODEBUG")+",tracebacklabels=1")
 	harness.Main(m)
 }
+
+// All nodes of these tests encrypt their keys with one secret, so that any goroutine can read its own label.
+var encrypter, secret, _ = crash.NewEncrypter() // Without an Encrypter, the tests of labels fail.
 
 const (
 	workName = "billing"

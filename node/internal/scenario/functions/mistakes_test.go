@@ -61,6 +61,7 @@ func (k kind) try(t *testing.T, f func(*trial)) {
 	harness.Run(t, 1, &nodetest.Options{Shards: 1, Config: configure}, func(t *testing.T, c *nodetest.Cluster) {
 		r.t = t
 		r.n = c.Node(0)
+		bridge.Of(r.n).Runtime.SetEncrypter(encrypter)
 		r.ctx, r.cancel = context.WithCancel(pprof.WithLabels(t.Context(), pprof.Labels("team", "payments")))
 		defer r.cancel()
 		f(r)
@@ -165,6 +166,7 @@ func TestMistakes(t *testing.T) {
 		"Hang":              {func(k kind) bool { return !k.unwatched }, hangs},
 		"NilAfterTheEnd":    {func(k kind) bool { return k.completes }, returnsNilAfterItsContext},
 		"Crash":             {func(k kind) bool { return k.labeled }, isLabeled},
+		"Profile":           {func(k kind) bool { return k.labeled }, showsNoKey},
 		"CrashedTwice":      {func(k kind) bool { return k.labeled }, isPaused},
 		"SlowDrainIsNoHang": {func(k kind) bool { return k.untimed }, drainsSlowly},
 	} {
@@ -282,11 +284,31 @@ func isLabeled(r *trial) {
 	time.Sleep(time.Second)
 }
 
+// A profile names the work, but has no key. Without the crash guard, it has no encrypted key either.
+func showsNoKey(r *trial) {
+	bridge.Of(r.n).Runtime.SetEncrypter(nil)
+	name := r.work.Name
+	if r.work.Kind == base.WorkLead { // The name of an election may contain a key.
+		name = ""
+	}
+	r.start(func(context.Context) error {
+		var profile strings.Builder
+		must(0, pprof.Lookup("goroutine").WriteTo(&profile, 1))
+		want := fmt.Sprintf(`{"oarlock.kind":%q, "oarlock.name":%q, "team":"payments"}`, r.work.Kind, name)
+		if got := profile.String(); !strings.Contains(got, want) || strings.Contains(got, workKey) {
+			r.t.Errorf("want the labels %s and no key; got the profile:\n%s", want, got)
+		}
+		return nil
+	})
+	r.awaitCall()
+	time.Sleep(time.Second)
+}
+
 // ownLabel returns the label that a crash of this goroutine would have, and the header of its stack.
 func ownLabel() (crash.Label, string) {
 	stack := string(debug.Stack())
 	header, _, _ := strings.Cut(stack, "\n")
-	return crash.Blame(strings.NewReader(stack)), header
+	return crash.Blame(strings.NewReader(stack), secret), header
 }
 
 // suspect tells a node that a call has crashed it the given number of times.

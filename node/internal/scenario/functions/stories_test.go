@@ -92,7 +92,7 @@ func TestLabels_AreRestored(t *testing.T) {
 		t.Run(k.name, func(t *testing.T) {
 			k.try(t, func(r *trial) {
 				want := crash.NewLabel("task", "outer", "key")
-				pprof.Do(r.ctx, want.Set(), func(context.Context) {
+				pprof.Do(r.ctx, want.Set(want.Name, encrypter), func(context.Context) {
 					unrelated, cancel := context.WithTimeout(context.Background(), time.Minute)
 					defer cancel()
 					_ = k.run(unrelated, r.n, func(context.Context) error {
@@ -203,6 +203,7 @@ func TestPrepare_Panics(t *testing.T) {
 		}
 		var running [2]atomic.Int32
 		for i, n := range c.Nodes() {
+			bridge.Of(n).Runtime.SetEncrypter(encrypter)
 			set := must(task.Open[int](t.Context(), n, workName, &task.Options{PerKey: true, Prepare: prepare}))
 			must(0, set.Replace(t.Context(), map[string]int{"a": 1, "b": 1}))
 			go set.Run(t.Context(), func(ctx context.Context, _ *task.Task[int]) error { // Stops with the test.
