@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 func TestRun_BadFlags(t *testing.T) {
 	for args, want := range map[string]string{
 		"-nodes 2":                            "-nodes is 2",
-		"-release 0.9":                        "give one of 0.11.0",
+		"-release 0.9":                        "give one of 0.12.0",
 		"-busy -1":                            "-busy is -1",
 		"-time 0s":                            "-time is 0s",
 		"-load NaN":                           "-load is NaN",
@@ -85,7 +85,7 @@ func TestMixed_InterruptedLab(t *testing.T) {
 		t.Fatal(err)
 	}
 	temp, out := t.TempDir(), t.TempDir()
-	cmd := exec.CommandContext(t.Context(), self, "-time=10m", "-seed=1", "-nodes=3", "-network=loopback", "-faults=pause", "-release=0.11.0", "-out", out)
+	cmd := exec.CommandContext(t.Context(), self, "-time=10m", "-seed=1", "-nodes=3", "-network=loopback", "-faults=pause", "-release=0.12.0", "-out", out)
 	cmd.Env, cmd.Stderr = append(os.Environ(), asCommand+"=1", "TMPDIR="+temp), t.Output()
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
@@ -110,7 +110,7 @@ func TestMixed_InterruptedLab(t *testing.T) {
 			t.Errorf("%q is missing from:\n%s", want, printed)
 		}
 	}
-	if logged, _ := os.ReadFile(filepath.Join(out, "node-1.log")); !strings.Contains(string(logged), "starting release-0.11.0") {
+	if logged, _ := os.ReadFile(filepath.Join(out, "node-1.log")); !strings.Contains(string(logged), "starting release-0.12.0") {
 		t.Errorf("node 1 did not run the release:\n%s", logged)
 	}
 	if left, _ := os.ReadDir(temp); len(left) > 0 {

@@ -48,7 +48,7 @@ func parseOptions(args []string, stderr io.Writer) (o options, err error) {
 	f.IntVar(&o.shards, "shards", 4, "number of shards, 1 to 64")
 	f.Float64Var(&o.load, "load", 1, "factor for the rate of calls, 0.1 to 100")
 	f.Uint64Var(&o.snapshotEntries, "snapshot-entries", 50, "log entries between snapshots; 0 is as in production")
-	f.StringVar(&o.release, "release", "", "mix in the binary of this `version`, such as 0.11.0")
+	f.StringVar(&o.release, "release", "", "mix in the binary of this `version`, such as 0.12.0")
 	f.StringVar(&o.network, "network", auto, "namespaces, loopback, or auto for namespaces where they work")
 	f.DurationVar(&o.recoverWithin, "recover-within", 2*time.Minute, "how long the cluster may take to recover after healing")
 	f.StringVar(&o.out, "out", "", "`directory` for the timeline and the logs (default a new temporary one)")

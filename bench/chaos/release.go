@@ -20,7 +20,7 @@ func main() { worker.Main() }
 `
 
 // releaseFormats returns the newest cluster format of each release that the lab can mix in.
-func releaseFormats() map[string]uint32 { return map[string]uint32{"0.11.0": 6} }
+func releaseFormats() map[string]uint32 { return map[string]uint32{"0.12.0": 6} }
 
 // buildRelease builds this tree's worker against a release and returns the binary's path, which is
 // in dir. An overlay adds the worker's packages to the release's source.

@@ -42,7 +42,7 @@ listen service
   server c %s
 `
 
-// Behind HAProxy, a rollout from 0.11.0 fails no short request. The next rollout also ends every WebSocket
+// Behind HAProxy, a rollout from 0.12.0 fails no short request. The next rollout also ends every WebSocket
 // with a close frame and every event stream cleanly. All processes exit with 0.
 func TestRolloutBehindHAProxy(t *testing.T) {
 	if os.Getenv("OARLOCK_NIGHTLY") == "" {
@@ -52,7 +52,7 @@ func TestRolloutBehindHAProxy(t *testing.T) {
 		t.Skip("haproxy is not installed")
 	}
 	dir := t.TempDir()
-	old, err := build(t.Context(), dir, "0.11.0")
+	old, err := build(t.Context(), dir, "0.12.0")
 	must(t, err)
 	tree, err := build(t.Context(), dir, "")
 	must(t, err)

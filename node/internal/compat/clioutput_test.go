@@ -76,7 +76,7 @@ func (s *shell) operateLoops(t *testing.T, n *node.Node) {
 	}
 	time.Sleep(time.Minute) // until the key is reported
 	s.run(t, "healthy", "loops list", "loops show hourly", "loops show absent", "loops trigger hourly --yes",
-		"loops pause invoices", "loops skip invoices 1999-12-31T00:00:00Z --yes", "loops resume invoices")
+		"loops failing hourly", "loops history invoices", "loops pause invoices", "loops skip invoices 1999-12-31T00:00:00Z --yes", "loops resume invoices")
 	stop()
 	time.Sleep(15 * time.Second)
 	s.run(t, "healthy", "loops delete hourly --yes", "loops delete invoices --yes")

@@ -40,6 +40,7 @@ type acknowledged struct {
 	LockToken uint64           // of heldLock, which node-1 holds
 	JobToken  uint64           // of runningJob, which node-2 runs
 	Base      uint64           // of the shard of runningJob, after a recovery
+	FormerID  string           // of node-2, after a rebuild
 
 	Packages *packageState   // nil for release 0.1.0
 	Entities entityState     // nil before release 0.3.0

@@ -45,6 +45,7 @@ func goldenFiles(t *testing.T, name string) (files []string) {
 	first := map[string]string{
 		"cluster.zip": "0.1.0", "cluster.backup": "0.2.0", "export.json": "0.2.0",
 		"slow.zip": "0.4.0", "recovered.zip": "0.6.0", "damaged.zip": "0.9.0",
+		"rebuilt.zip": "0.12.0", "crashed.zip": "0.12.0",
 	}
 	for _, version := range rig.ReleasesSince(t, first[name]) {
 		files = append(files, filepath.Join("testdata", version, name))

@@ -28,11 +28,16 @@ const (
 )
 
 // A pausedLoop is a loop with a schedule that a release has paused between two rounds. Its failing keys owe
-// different numbers of rounds.
+// different rounds.
 type pausedLoop struct {
 	protocol.ScheduledLoop
 	Finished []time.Time // the rounds before the pause
 	Missed   []time.Time // the rounds that are due during the pause
+
+	// These fields are nil before release 0.12.0.
+
+	Redone  map[string]time.Time // by key, the round that Redo has requested during the pause
+	History []sweep.Round
 }
 
 // writeLoop runs three rounds on all nodes, and pauses the loop. That takes over a minute, because a round waits
@@ -49,8 +54,10 @@ func writeLoop(t *testing.T, c *rig.Cluster) *pausedLoop {
 	}
 	l.FailsFrom = map[string]time.Time{
 		cancelledKey: l.Finished[0], "customer-18": l.Finished[0], "customer-29": l.Finished[0],
-		"customer-31": l.Finished[1], "customer-42": l.Finished[1],
+		"customer-31": l.Finished[1], "customer-42": l.Finished[1], "customer-53": l.Finished[0],
 	}
+	l.ListedIn = map[string]protocol.DueTimes{"customer-53": {l.Finished[0], l.Finished[2]}}    // Its debts have a gap.
+	l.Redone = map[string]time.Time{"customer-00": l.Finished[1], "customer-31": l.Finished[0]} // a good and a failing key
 	spec, err := json.Marshal(l.ScheduledLoop)
 	must(t, err)
 	for i := range c.Len() {
@@ -61,6 +68,10 @@ func writeLoop(t *testing.T, c *rig.Cluster) *pausedLoop {
 	}
 	c.Must(0, protocol.Request{Op: "pause-loop", Key: loopName})
 	l.checkStatus(t, await(t, c, 0, "loop-status", loopName, func(s sweep.Status) bool { return s.Paused }))
+	for key, round := range l.Redone {
+		c.Must(0, protocol.Request{Op: "redo", Key: loopName, Value: key, Start: round})
+	}
+	l.History = await(t, c, 0, "loop-history", loopName, func(all []sweep.Round) bool { return len(all) == len(l.Finished) })
 	return l
 }
 
@@ -81,7 +92,7 @@ func (l *pausedLoop) checkStatus(t *testing.T, s sweep.Status) {
 }
 
 // checkContinues runs the loop on all nodes, where no key fails any more. No key is called during the pause.
-// Afterwards, each key gets exactly the rounds that it owes and the missed rounds that list it, in order.
+// Afterwards, each key gets exactly the rounds that it owes, its Redo and the missed rounds that list it, in order.
 func (l *pausedLoop) checkContinues(t *testing.T, c *nodetest.Cluster) {
 	if l == nil {
 		return
@@ -96,10 +107,18 @@ func (l *pausedLoop) checkContinues(t *testing.T, c *nodetest.Cluster) {
 	status, err := sweep.Get(ctx, c.Node(0), loopName)
 	must(t, err)
 	l.checkStatus(t, status)
+	history, err := sweep.History(ctx, c.Node(0), loopName)
+	must(t, err)
+	if diff := cmp.Diff(l.History, history); diff != "" {
+		t.Errorf("history of the loop (-want +got):\n%s", diff)
+	}
 	calls.want(t, "during the pause", map[string][]time.Time{}, nil)
 
 	must(t, sweep.Resume(ctx, c.Node(0), loopName))
 	time.Sleep(loopSettles)
+	for key := range l.Redone { // A Redo follows the key's debts, but may come between the missed rounds.
+		calls.sortLast(key, 1+len(l.Missed))
+	}
 	calls.want(t, "after the pause", l.remainingRounds(), l.Missed)
 	status, err = sweep.Get(ctx, c.Node(0), loopName)
 	if err != nil || status.Paused || status.Failing != 0 {
@@ -125,6 +144,12 @@ func (l *pausedLoop) remainingRounds() map[string][]time.Time {
 	rounds := map[string][]time.Time{}
 	for key, first := range l.FailsFrom {
 		rounds[key] = l.Finished[slices.IndexFunc(l.Finished, first.Equal):]
+		if listed, isLimited := l.ListedIn[key]; isLimited {
+			rounds[key] = listed
+		}
+	}
+	for key, round := range l.Redone {
+		rounds[key] = append(slices.Clone(rounds[key]), round)
 	}
 	for _, key := range l.Keys {
 		if key != cancelledKey {
@@ -153,6 +178,14 @@ func (c *loopCalls) finish(_ context.Context, s sweep.Status) error {
 	defer c.mu.Unlock()
 	c.finished = append(c.finished, s.Round)
 	return nil
+}
+
+// sortLast sorts the rounds of a key's last n calls.
+func (c *loopCalls) sortLast(key string, n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	rounds := c.rounds[key]
+	slices.SortFunc(rounds[max(0, len(rounds)-n):], time.Time.Compare)
 }
 
 func (c *loopCalls) want(t *testing.T, when string, rounds map[string][]time.Time, finished []time.Time) {

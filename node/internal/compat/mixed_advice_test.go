@@ -17,8 +17,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/compat/worker/tenants"
 )
 
-// Beside the previous release, no node's advice allows a restart outright. A
-// node of that release whose probe fails is an obstacle.
+// Nodes of the previous release and of the working tree check each other before they allow a restart.
+// A node of that release whose probe fails is an obstacle.
 func TestMixed_RestartAdvice(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
@@ -28,20 +28,17 @@ func TestMixed_RestartAdvice(t *testing.T) {
 	c.Stop(upgraded)
 	c.Start(upgraded, tree, nil)
 	c.AwaitReady()
-	awaitAdvice := func(i int, text string, wantObstacle bool) {
-		c.Await(fmt.Sprintf("node %d advises %q", i, text), func() bool {
-			status, err := getFrom[admin.Status](c, i, "status")
-			route := map[int]string{upgraded: "readiness", old: "startup"}[i]
-			readiness := func(context.Context) (admin.Readiness, error) { return getFrom[admin.Readiness](c, i, route) }
-			advice := status.AdviseOnRestart(t.Context(), readiness, func(context.Context) ([]admin.Move, error) { return nil, err })
-			if advice.Allowed() {
-				t.Fatalf("node %d: got %+v, want no plain permission", i, advice)
-			}
-			return strings.Contains(advice.Text, text) && (advice.Obstacle != nil) == wantObstacle
-		})
+	awaitAdvice := func(text string, wantAllowed bool) {
+		for _, i := range []int{upgraded, old} {
+			c.Await(fmt.Sprintf("node %d advises %q", i, text), func() bool {
+				status, err := getFrom[admin.Status](c, i, "status")
+				readiness := func(context.Context) (admin.Readiness, error) { return getFrom[admin.Readiness](c, i, "readiness") }
+				advice := status.AdviseOnRestart(t.Context(), readiness, func(context.Context) ([]admin.Move, error) { return nil, err })
+				return strings.Contains(advice.Text, text) && advice.Allowed() == wantAllowed
+			})
+		}
 	}
-	awaitAdvice(upgraded, "nodes node-1 and node-2 cannot be checked", false)
-	awaitAdvice(old, "nodes node-0 and node-2 cannot be checked", false)
+	awaitAdvice("One node may be restarted now", true)
 
 	sets := []string{tenants.PerKey}
 	runTasks(c, upgraded, sets)
@@ -56,7 +53,7 @@ func TestMixed_RestartAdvice(t *testing.T) {
 		probe := c.Must(broken, protocol.Request{Op: "readyz"})
 		return probe.Number != http.StatusOK && strings.Contains(probe.Value, "has not worked")
 	})
-	awaitAdvice(upgraded, "node node-2 is not ready", true)
+	awaitAdvice("node node-2 is not ready", false)
 }
 
 func getFrom[T any](c *rig.Cluster, i int, route string) (answer T, _ error) {

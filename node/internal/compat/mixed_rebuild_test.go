@@ -4,7 +4,6 @@ package compat_test
 
 import (
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,8 +20,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 )
 
-// A node rebuilds itself among peers of a release. If that release starts in the middle of the move of the old
-// files, it changes nothing, and the next start completes the move. The release then runs in the rebuilt directory.
+// A node begins to rebuild itself among peers of a release, and is rolled back in the middle of the move of the old
+// files. The release completes the move, and the working tree then runs in the rebuilt directory.
 func TestMixed_InterruptedRebuild(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
@@ -40,16 +39,7 @@ func TestMixed_InterruptedRebuild(t *testing.T) {
 	own := node.Config{Name: "node-2", Dir: dir, Bind: "127.0.0.1:0", Join: []string{c.Addr(0), c.Addr(1)}, Logger: hclog.NewNullLogger()}
 	interruptMove(t, own)
 
-	before := readFiles(t, dir)
-	if err := c.TryStart(damaged, release, config); err == nil || !strings.Contains(err.Error(), "run the newer binary") {
-		t.Fatalf("the release: got %v, want a refusal", err)
-	}
-	c.Kill(damaged)
-	if !maps.Equal(readFiles(t, dir), before) {
-		t.Error("the release has changed the directory")
-	}
-
-	c.Start(damaged, tree, config)
+	c.Start(damaged, release, config)
 	client, err := node.Open(t.Context(), node.Config{Name: "client", NoReplicas: true, Bind: own.Bind, Join: own.Join, Logger: own.Logger})
 	must(t, err)
 	defer client.Close()
@@ -63,9 +53,9 @@ func TestMixed_InterruptedRebuild(t *testing.T) {
 	}
 
 	c.Stop(damaged)
-	c.Start(damaged, release, config)
+	c.Start(damaged, tree, config)
 	c.AwaitReady()
-	c.Await("the cluster is whole after the rollback", isWhole)
+	c.Await("the cluster is whole after the upgrade", isWhole)
 	load.AwaitProgress()
 	load.Verify()
 	if info, err := node.Salvage(t.Context(), aside, io.Discard); err != nil || len(info.Missing) > 0 {
@@ -95,18 +85,3 @@ func interruptMove(t *testing.T, c node.Config) {
 type keptClock struct{ env.Clock }
 
 func (keptClock) Close() error { return nil }
-
-// readFiles returns the content of all files below dir, by their paths.
-func readFiles(t *testing.T, dir string) map[string]string {
-	t.Helper()
-	files := map[string]string{}
-	must(t, filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return err
-		}
-		b, err := os.ReadFile(path)
-		files[path] = string(b)
-		return err
-	}))
-	return files
-}

@@ -39,8 +39,7 @@ func TestMixed_EditedSchedules(t *testing.T) {
 	c := rig.New(t, 3, release, config)
 
 	offset := 12 - time.Now().UTC().Hour() // In this zone, midnight is far away.
-	// The first phase gets extra time, because a loop must exist before its first due time.
-	began := time.Now().Add(phaseTime).Truncate(time.Second).In(time.FixedZone("", offset*3600))
+	began := time.Now().Truncate(time.Second).In(time.FixedZone("", offset*3600))
 	endOf := func(phase int) time.Time { return began.Add(time.Duration(phase+1) * phaseTime) }
 	dueIn := func(phase int) time.Time { return endOf(phase).Add(-2 * time.Second) }
 	var runs []dailyRun
@@ -60,20 +59,20 @@ func TestMixed_EditedSchedules(t *testing.T) {
 				if phase.isEdited {
 					due = run.edited
 				}
-				yesterday := began.AddDate(0, 0, -1) // The job begins by making up a run. The release's loops have no Start.
+				yesterday := began.AddDate(0, 0, -1) // The job and the loop begin by making up a run.
 				c.Must(i, protocol.Request{Op: "bill", Key: run.name, Value: due.Format("5 4 15 * * *"), Count: offset, Start: yesterday})
 			}
 		}
 		c.Await("the end of the phase", func() bool { return time.Now().After(endOf(k)) })
 	}
 
-	today, yesterday := began.Format(time.DateOnly), began.AddDate(0, 0, -1).Format(time.DateOnly)
+	want := []string{began.AddDate(0, 0, -1).Format(time.DateOnly), began.Format(time.DateOnly)}
 	for _, run := range runs {
 		tomorrow := run.original.AddDate(0, 0, 1)
 		for _, name := range []string{run.name, loops.ScheduleName(run.name)} {
 			await(t, c, 0, "schedule", name, func(s cron.Status) bool { return s.Next.Equal(tomorrow) })
 		}
-		for customer, want := range map[string][]string{"job": {yesterday, today}, "a": {today}, "b": {today}} {
+		for _, customer := range []string{"job", "a", "b"} {
 			got := strings.Fields(c.Do(0, protocol.Request{Op: "get", Key: run.name + "/" + customer}).Value)
 			t.Logf("%s/%s: %v", run.name, customer, got)
 			if !slices.EqualFunc(got, want, strings.HasPrefix) {

@@ -4,7 +4,6 @@ package compat_test
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path"
 	"path/filepath"
@@ -22,21 +21,28 @@ func TestGolden_Salvage(t *testing.T) {
 			archive, acked := readArchive(t, file)
 			dir := t.TempDir()
 			must(t, os.CopyFS(dir, archive))
-			var backups []string
-			for i := range goldenNodes - 1 {
-				backup, err := os.Create(filepath.Join(dir, fmt.Sprint(i, ".backup")))
-				must(t, err)
-				info, err := node.Salvage(t.Context(), filepath.Join(dir, fmt.Sprint("node-", i)), backup)
-				if err := errors.Join(err, backup.Close()); err != nil || len(info.Missing) > 0 {
-					t.Fatalf("salvage node %d: got %+v, %v, want every shard", i, info, err)
-				}
-				backups = append(backups, backup.Name())
-			}
-			salvaged := time.Now()
-			synctest.Test(t, func(t *testing.T) {
-				time.Sleep(time.Until(salvaged))
-				checkRestored(t, restoreGolden(t, backups...).Node(0), acked)
-			})
+			checkSalvaged(t, acked, salvage(t, filepath.Join(dir, "node-0")), salvage(t, filepath.Join(dir, "node-1")))
 		})
 	}
+}
+
+// salvage returns the path of a backup of a directory, which must have every shard.
+func salvage(t *testing.T, dir string) string {
+	t.Helper()
+	backup, err := os.Create(filepath.Join(t.TempDir(), "backup"))
+	must(t, err)
+	info, err := node.Salvage(t.Context(), dir, backup)
+	if err := errors.Join(err, backup.Close()); err != nil || len(info.Missing) > 0 {
+		t.Fatalf("salvage %s: got %+v, %v, want every shard", dir, info, err)
+	}
+	return backup.Name()
+}
+
+// checkSalvaged restores backups that were just salvaged, and checks their records.
+func checkSalvaged(t *testing.T, acked acknowledged, backups ...string) {
+	salvaged := time.Now()
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(salvaged))
+		checkRestored(t, restoreGolden(t, backups...).Node(0), acked)
+	})
 }

@@ -34,7 +34,7 @@ func bill(n *node.Node, q protocol.Request) error {
 			return invoice(ctx, "job", job.Due)
 		})
 	})
-	l := sweep.Loop{Name: q.Key, Schedule: schedule}
+	l := sweep.Loop{Name: q.Key, Schedule: schedule, Start: q.Start}
 	l.Keys = func(context.Context) ([]string, error) { return []string{"a", "b"}, nil }
 	l.Do = func(ctx context.Context, p sweep.Part, key string) error { return invoice(ctx, key, p.Round()) }
 	background(q, func(ctx context.Context) error { return l.Run(ctx, n) })

@@ -22,6 +22,10 @@ func loop(ctx context.Context, n *node.Node, q protocol.Request) (r protocol.Rep
 		return r, runScheduledLoop(n, q)
 	case "pause-loop":
 		return r, sweep.Pause(ctx, n, q.Key)
+	case "redo":
+		return r, sweep.Redo(ctx, n, q.Key, q.Start, q.Value)
+	case "loop-history":
+		return asJSON(sweep.History(ctx, n, q.Key))
 	}
 	return asJSON(sweep.Get(ctx, n, q.Key))
 }
@@ -32,6 +36,10 @@ func runLoop(n *node.Node, q protocol.Request) error {
 	l := sweep.Loop{Name: q.Key, Every: 3650 * 24 * time.Hour, Concurrency: 1}
 	l.Keys = func(context.Context) ([]string, error) { return strings.Fields(q.Value), nil }
 	l.Do = func(ctx context.Context, p sweep.Part, key string) error {
+		if key == protocol.DeadlyKey {
+			go func() { panic("the key crashes the process as requested") }() // Ends the process.
+			<-ctx.Done()
+		}
 		time.Sleep(50 * time.Millisecond)
 		_, err := p.Shard().Guarded(p).Add(ctx, key, 1)
 		return err

@@ -1,4 +1,4 @@
-//go:build !nextformat && !slow && !snapshots && !soak
+//go:build !app && !nextformat && !slow && !snapshots && !soak
 
 package main
 

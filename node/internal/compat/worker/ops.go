@@ -77,7 +77,7 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 		answer := httptest.NewRecorder()
 		n.Handler().ServeHTTP(answer, httptest.NewRequestWithContext(ctx, http.MethodGet, "/readyz", nil))
 		return protocol.Reply{Number: uint64(answer.Code), Value: answer.Body.String()}, nil
-	case "loop", "scheduled-loop", "pause-loop", "loop-status":
+	case "loop", "scheduled-loop", "pause-loop", "redo", "loop-history", "loop-status":
 		return loop(ctx, n, q)
 	case "watch", "watched":
 		return w.watches.do(n, q)

@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// DeadlyKey is the key for which the request "loop" crashes the process.
+const DeadlyKey = "deadly"
+
 // A Request asks a worker for one operation. The worker runs requests concurrently.
 type Request struct {
 	ID uint64
@@ -25,7 +28,7 @@ type Request struct {
 	Token uint64
 	// Count is the size of a pool, a latch, a double barrier or a block of IDs.
 	Count int
-	// Start is the start of a schedule. Runs that are due after a nonzero FailAfter fail.
+	// Start is the start of a schedule, or a round of a loop. Runs that are due after a nonzero FailAfter fail.
 	Start, FailAfter time.Time
 	// Config is decoded into node.Config by "open", which also takes a SecretFile. Unknown fields are errors.
 	Config json.RawMessage `json:",omitempty"`
