@@ -88,10 +88,13 @@ func parseHeader(line string, secret []byte) Label {
 	for _, pair := range labelPair.FindAllStringSubmatch(line, -1) {
 		values[decode(pair[1])[0]] = decode(pair[2])[0]
 	}
+	if text, ok := values[keyLabel]; ok { // This comes first, because a program may add the plain label itself.
+		return decrypt(secret, text)
+	}
 	if key, ok := values[plainKeyLabel]; ok {
 		return Label{Kind: values[kindLabel], Name: values[nameLabel], Key: key}
 	}
-	return decrypt(secret, values[keyLabel])
+	return Label{}
 }
 
 func encode(texts ...string) string {

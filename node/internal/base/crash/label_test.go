@@ -50,7 +50,7 @@ func FuzzLabel(f *testing.F) {
 	e, secret := newEncrypter(f)
 	f.Fuzz(func(t *testing.T, name, first, second string) {
 		for _, keys := range [][]string{{first}, {first, second}} {
-			pprof.Do(t.Context(), NewLabel("task", name, keys...).Set("", e), func(context.Context) {
+			pprof.Do(pprof.WithLabels(t.Context(), pprof.Labels(plainKeyLabel, "the program's own")), NewLabel("task", name, keys...).Set("", e), func(context.Context) {
 				kind, gotName, gotKeys := Blame(strings.NewReader(string(debug.Stack())), secret).Work()
 				if kind != "task" || gotName != name || !slices.Equal(gotKeys, keys) {
 					t.Errorf("got %q, %q and %q, want %q and %q", kind, gotName, gotKeys, name, keys)
