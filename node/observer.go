@@ -79,9 +79,9 @@ type TaskChange struct {
 	Set, Key string
 	Token    Token
 	Started  bool
-	// Cause is "assigned", "request" or "retry" for a start. For a stop it is "changed", "deleted",
-	// "paused", "restarted", "idle", "failed", "handover", "lost" or "stopped". Later versions may add
-	// causes.
+	// Cause is "assigned", "request", "wake" or "retry" for a start. For a stop it is "changed",
+	// "deleted", "paused", "restarted", "idle", "failed", "handover", "lost" or "stopped". Later versions
+	// may add causes.
 	Cause string
 	// Took is how long a start waited for its token and its turn, or a stop for the run to end.
 	Took time.Duration

@@ -28,10 +28,11 @@ type workFunc = func(context.Context, *task.Task[string]) error
 // that their tokens rise.
 type fleet struct {
 	*nodetest.Cluster
-	t    *testing.T
-	pool string // for the next start; empty for shards, or perKey
-	opts task.Options
-	work workFunc
+	t     *testing.T
+	pool  string // for the next start; empty for shards, or perKey
+	opts  task.Options
+	work  workFunc
+	woken bool // the test wakes tasks, so a run can have several calls
 
 	mu        sync.Mutex // guards the fields below
 	instances map[int]*instance
@@ -173,7 +174,7 @@ func (f *fleet) begin(i int, t *task.Task[string]) *taskRun {
 		if !old.returned && (old.node == i || old.Check() == nil) {
 			f.t.Errorf("key %s starts on node %d while it runs on node %d", t.Key, i, old.node)
 		}
-		if t.Token() <= old.Token() {
+		if sameRun := f.woken && t == old.Task; !sameRun && t.Token() <= old.Token() {
 			f.t.Errorf("key %s has token %d on node %d, after %d on node %d", t.Key, t.Token(), i, old.Token(), old.node)
 		}
 	}

@@ -18,6 +18,8 @@ func (r *run) observeStart(began time.Time) {
 	switch {
 	case r.repeated:
 		cause = "retry"
+	case s.demand != nil && r.wake != 0:
+		cause = "wake"
 	case s.demand != nil:
 		cause = "request"
 	}

@@ -13,11 +13,12 @@ import (
 const stallTime = 30 * time.Second
 
 // stalls has a stall for each cause that can keep keys from starting or moving on this node.
-type stalls struct{ place, prepare, claim, formerRun, gate stall }
+type stalls struct{ place, demand, prepare, claim, formerRun, gate stall }
 
 func newStalls(s *localSet) *stalls {
 	return &stalls{
 		place:     stall{set: s, cause: "all places of MaxStarting are taken by tasks that have not started: a task must call Serve or Started"},
+		demand:    stall{set: s, cause: "they were woken, and all places of MaxOnDemand are taken: raise it, or lower IdleTimeout"},
 		prepare:   stall{set: s, cause: "Prepare has not returned"},
 		claim:     stall{set: s, cause: "this node cannot reach their shards, or the shard with the set's plan"},
 		formerRun: stall{set: s, cause: "their earlier runs have not returned, or their locks cannot be acquired"},

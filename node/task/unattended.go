@@ -64,6 +64,9 @@ func (s *localSet) findKeys(ctx context.Context) (runnable, paused bool) {
 			}
 			paused = paused || err == nil
 		}
+		if s.store.HasWakeToRun(ctx, shard) {
+			return true, paused
+		}
 	}
 	return false, paused
 }

@@ -1,7 +1,9 @@
 package tasktest
 
 import (
+	"cmp"
 	"context"
+	"sync"
 	"testing/synctest"
 	"time"
 
@@ -15,14 +17,43 @@ import (
 // patience limits each wait, in virtual time. The node's timers keep a bubble from reporting a deadlock.
 const patience = 10 * time.Minute
 
-// A run is one call of task.Set.Run, which calls the function once.
+// A run is one call of task.Set.Run, in which the function has one run.
 type run struct {
 	stop     context.CancelCauseFunc
 	canceled <-chan struct{} // closed when the context of the function ends
-	returned syncx.Signal    // fires when the function and its goroutines have returned
-	result   error           // set before returned fires
 	ended    syncx.Signal    // fires when Set.Run has returned
+	changed  syncx.Notifier
+
+	mu    sync.Mutex // guards state
+	state state
 }
+
+// A state says how far the calls of a run have come.
+type state struct {
+	owed    bool  // the test has asked for a call that has not begun
+	calling bool  // the function runs
+	busy    bool  // the function or one of its goroutines runs
+	result  error // the first error
+}
+
+func (r *run) update(change func(*state)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	change(&r.state)
+	r.changed.Notify()
+}
+
+func (r *run) current() state {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.state
+}
+
+// awaitsCall reports whether a call is still to come.
+func (r *run) awaitsCall(s state) bool { return s.owed && !syncx.IsClosed(r.canceled) }
+
+// returned reports whether the function and its goroutines have returned, and no wake-up waits.
+func (r *run) returned(s state) bool { return !s.busy && !r.awaitsCall(s) }
 
 // Start runs fn with a value, which passes through JSON, and returns the run's task once fn has been
 // called. Each run has a larger token. Unlike task.Set.Run, Start does not call fn again after an error.
@@ -38,9 +69,11 @@ func (tt *Task[T]) Start(value T, fn func(context.Context, *task.Task[T]) error)
 	r := &run{stop: stop}
 	tt.latest = r
 	bridge.TasksOf(tt.node).OnResult = func(set string, err error) {
-		if set == setName && !hasFired(&r.returned) {
-			r.result = err
-			r.returned.Fire()
+		if set == setName {
+			r.update(func(s *state) {
+				s.busy = false
+				s.result = cmp.Or(s.result, err)
+			})
 		}
 	}
 	var first *task.Task[T]
@@ -48,28 +81,44 @@ func (tt *Task[T]) Start(value T, fn func(context.Context, *task.Task[T]) error)
 	go func() { // Stops in Stop.
 		defer r.ended.Fire()
 		_ = tt.set.Run(ctx, func(ctx context.Context, t *task.Task[T]) error { // It returns the cause of ctx.
-			if hasFired(&started) {
-				<-r.returned.Done() // The first result must be that of fn.
+			if first == nil {
+				first = t
+			}
+			if t != first { // This is a retry, or the run after Lose.
 				return nil
 			}
-			first = t
+			r.update(func(s *state) { *s = state{calling: true, busy: true} })
+			defer r.update(func(s *state) { s.calling = false })
 			started.Fire()
 			return fn(ctx, t)
 		})
 	}()
 	tt.await(started.Done(), "the task has not started")
 	r.canceled = first.Done()
+	context.AfterFunc(first.Context(context.Background()), r.changed.Notify) // Runs once.
 	synctest.Wait()
 	return first
 }
 
-// Wait blocks until the function and the goroutines of task.Task.Go have returned, and returns the first
-// of their errors or panics. It fails the test after ten minutes of virtual time.
+// Wake calls task.Set.Wake. If the function has returned nil, Wake returns once the function has been called
+// again. If the function still runs, its next call follows when it returns nil.
+func (tt *Task[T]) Wake() {
+	tt.t.Helper()
+	r := tt.current()
+	r.update(func(s *state) { s.owed = true })
+	tt.check(tt.set.Wake(tt.t.Context(), tt.key))
+	tt.awaitState(func(s state) bool { return s.calling || !r.awaitsCall(s) }, "the task has not been woken")
+	synctest.Wait()
+}
+
+// Wait blocks until the function and the goroutines of task.Task.Go have returned, also from the call that
+// [Task.Wake] has asked for. It returns the first of their errors or panics. It fails the test after ten minutes
+// of virtual time.
 func (tt *Task[T]) Wait() error {
 	tt.t.Helper()
 	r := tt.current()
-	tt.await(r.returned.Done(), "the task's function or one of its goroutines has not returned")
-	return r.result
+	tt.awaitState(r.returned, "the task's function or one of its goroutines has not returned")
+	return r.current().result
 }
 
 // Stop stops the run as a planned move does, and then acts like [Task.Wait]. Stopping is closed first,
@@ -106,7 +155,7 @@ func (tt *Task[T]) endLatest() {
 	if tt.latest == nil {
 		return
 	}
-	if !hasFired(&tt.latest.returned) {
+	if !tt.latest.returned(tt.latest.current()) {
 		tt.t.Fatal("tasktest: the task still runs: call Stop, Lose or Wait before the next Start")
 	}
 	_ = tt.Stop() // The test has had its chance to ask for the result.
@@ -129,11 +178,16 @@ func (tt *Task[T]) await(done <-chan struct{}, problem string) {
 	}
 }
 
-func hasFired(s *syncx.Signal) bool {
-	select {
-	case <-s.Done():
-		return true
-	default:
-		return false
+func (tt *Task[T]) awaitState(holds func(state) bool, problem string) {
+	tt.t.Helper()
+	for r, deadline := tt.current(), time.Now().Add(patience); ; {
+		changed := r.changed.Next()
+		if holds(r.current()) {
+			return
+		}
+		if !time.Now().Before(deadline) {
+			tt.t.Fatalf("tasktest: %s after %v", problem, patience)
+		}
+		syncx.SleepOrWake(context.Background(), changed, time.Until(deadline))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -77,6 +78,43 @@ func TestTask_Wait(t *testing.T) {
 				t.Errorf("got %v after %d runs, want %q after one", err, runs, want)
 			}
 		}
+	})
+}
+
+// Wake has the function called again with the same task, whether it has returned or still runs. Wait returns
+// the result of that call, and a failed run is not woken.
+func TestTask_Wake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tt := tasktest.New[int](t, "acme")
+		var calls atomic.Int64
+		errThird := errors.New("the third call fails")
+		work := func(context.Context, *task.Task[int]) error {
+			call := calls.Add(1)
+			time.Sleep(time.Second)
+			if call == 3 {
+				return errThird
+			}
+			return nil
+		}
+		want := func(step string, wantCalls int64, wantErr error) {
+			t.Helper()
+			if err := tt.Wait(); !errors.Is(err, wantErr) || calls.Load() != wantCalls {
+				t.Errorf("%s: got %v after %d calls, want %v after %d", step, err, calls.Load(), wantErr, wantCalls)
+			}
+		}
+		tt.Start(0, work)
+		tt.Wake()
+		want("a wake-up during a call", 2, nil)
+		tt.Wake()
+		if got := calls.Load(); got != 3 {
+			t.Errorf("Wake has returned after %d calls, want 3", got)
+		}
+		want("a wake-up after a call", 3, errThird)
+		tt.Wake()
+		want("a wake-up after a failure", 3, errThird)
+		tt.Start(0, work)
+		time.Sleep(5 * time.Second)
+		want("the next run", 4, nil)
 	})
 }
 

@@ -23,12 +23,13 @@ func (c *Changes) Add(other Changes) {
 
 // A difference is the write that corrects one key.
 type difference struct {
+	key    string
 	op     node.Op
 	effect Changes
 }
 
 // Replace makes the tasks of one shard equal to wanted, whose entries the caller has checked. All
-// pauses remain, also those of the keys that it removes.
+// pauses remain, also those of the keys that it removes. The wake-ups of those keys are removed.
 func (s *Store) Replace(ctx context.Context, shard *node.Shard, wanted map[string][]byte) (made Changes, _ error) {
 	for {
 		done, err := s.tryReplace(ctx, shard, wanted, &made)
@@ -50,15 +51,20 @@ func (s *Store) tryReplace(ctx context.Context, shard *node.Shard, wanted map[st
 	}
 	made.Found = found + made.Deleted - made.Added // An earlier try may have written some batches.
 	largest := 0
+	opsPerKey := 1
 	for _, d := range changes {
 		largest = max(largest, len(d.op.Value))
+		opsPerKey = max(opsPerKey, 1+d.effect.Deleted)
 	}
 	perTxn := min(fsm.MaxTxnOps, fsm.MaxTxnBytes/(fsm.MaxKey+largest))
-	for batch := range slices.Chunk(changes, perTxn-2) { // Leave room for the condition and the marker.
+	for batch := range slices.Chunk(changes, (perTxn-2)/opsPerKey) { // Leave room for the condition and the marker.
 		var ops []node.Op
 		var effect Changes
 		for _, d := range batch {
 			ops = append(ops, d.op)
+			if d.effect.Deleted > 0 {
+				ops = append(ops, s.forgetWakeOp(d.key))
+			}
 			effect.Add(d.effect)
 		}
 		result, err := shard.Txn(ctx, node.Txn{
@@ -88,11 +94,11 @@ func (s *Store) differences(ctx context.Context, shard *node.Shard, wanted map[s
 			found++
 		}
 		if value := wanted[stored.Key]; !bytes.Equal(value, stored.Value) {
-			changes = append(changes, difference{s.storeOp(stored.Key, Record{value, paused[stored.Key]}), effectOf(stored.Value, value)})
+			changes = append(changes, difference{stored.Key, s.storeOp(stored.Key, Record{value, paused[stored.Key]}), effectOf(stored.Value, value)})
 		}
 	}
 	for key, value := range missing {
-		changes = append(changes, difference{s.storeOp(key, Record{value, paused[key]}), effectOf(nil, value)})
+		changes = append(changes, difference{key, s.storeOp(key, Record{value, paused[key]}), effectOf(nil, value)})
 	}
 	return changes, found, nil
 }
