@@ -117,6 +117,7 @@
 // Health also warns of work that does not run:
 //
 //   - Shards have had no callback for a minute. See OarlockShardsUnattended in docs/runbooks.md.
+//   - For ten minutes, only some workers have called Own with a name. Give each role a pool instead.
 //   - Workers outnumber the shards by two or more. Run fewer workers, or use a pool. If a rollout's
 //     surge is the cause, set [Config.Release].
 //   - A callback has waited five minutes for one holder of a lock, with a context that derives from its

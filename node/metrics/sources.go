@@ -10,6 +10,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
+	_ "github.com/oarlock/oarlock/node/internal/upper/taskstore" // Health then finds the task sets that no process opens.
 )
 
 // sources returns the groups of metrics that are read from the disk or from other nodes.
@@ -28,6 +29,7 @@ func healthSource() *source {
 		zones      = gauge("oarlock_zones", "Zones of the nodes that have replicas.")
 		inOneZone  = gauge("oarlock_shards_with_majority_zone", "Shards with most of their voters in one zone.")
 		unattended = gauge("oarlock_shards_unattended", "Shards that have had no callback for a minute, although some node runs Own.")
+		findings   = gauge("oarlock_findings", "Faults that Health reports, with the alert that covers them.", "code", "name", "alert")
 	)
 	read := func(ctx context.Context, n *node.Node) ([]prometheus.Metric, error) {
 		h, err := n.Health(ctx)
@@ -37,6 +39,9 @@ func healthSource() *source {
 		var samples []prometheus.Metric
 		for _, v := range []node.Verdict{node.VerdictHealthy, node.VerdictDegraded, node.VerdictUnavailable} {
 			samples = append(samples, verdict.sample(oneIf(h.Verdict == v), string(v)))
+		}
+		for labels, count := range countFindings(h) {
+			samples = append(samples, findings.sample(count, labels[:]...))
 		}
 		if len(h.Shards) == 0 {
 			// Zeros from a node without a cluster would hide an outage that all other nodes report.
@@ -55,7 +60,21 @@ func healthSource() *source {
 		samples = append(samples, replicas.sample(float64(h.Replicas)), zones.sample(countZones(h)), inOneZone.sample(concentrated), unattended.sample(idle))
 		return append(samples, tolerance.sample(float64(h.FailureTolerance)), ownerless.sample(without), degraded.sample(down)), nil
 	}
-	return &source{name: "health", families: []family{verdict, tolerance, ownerless, degraded, lagging, replicas, zones, inOneZone, unattended}, read: read}
+	return &source{name: "health", families: []family{verdict, tolerance, ownerless, degraded, lagging, replicas, zones, inOneZone, unattended, findings}, read: read}
+}
+
+// countFindings counts by code, name and alert. Health limits the findings of each code, and with them the series. The
+// alert is a label so that its rule needs no list of codes, and covers those of newer releases.
+func countFindings(h node.Health) map[[3]string]float64 {
+	counts := map[[3]string]float64{}
+	for _, f := range h.Findings {
+		labels := [3]string{f.Code, "", f.Alert}
+		if f.Name != "" {
+			labels[1] = printable.Quote(f.Name)
+		}
+		counts[labels]++
+	}
+	return counts
 }
 
 // laggingByName counts the lagging replicas. Names need not be unique.

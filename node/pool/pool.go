@@ -117,6 +117,9 @@ func open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool
 		defer close(p.done)
 		defer handles.Remove(name, p)
 		defer p.keeper.Register()()
+		var watching sync.WaitGroup
+		defer watching.Wait()
+		watching.Go(func() { p.watchUnattended(p.life) }) // Stops with p.life.
 		p.stop(p.follow(p.life))
 	}()
 	return p, nil

@@ -7,9 +7,6 @@ import (
 	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
 
-// definitionTopic, followed by a set's name, is the topic of Node.Ask for the set's definition.
-const definitionTopic = "oarlock/task-definition/"
-
 func (s *localSet) lendDefinition(context.Context, string, []byte) ([]byte, error) {
 	if known := s.definition.Load(); known != nil {
 		return *known, nil

@@ -6,7 +6,6 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/finding"
-	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
@@ -36,37 +35,11 @@ func (s *localSet) isUnattended(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.n.RequestTimeout())
 	defer cancel()
-	// Every call of Run campaigns in this election.
-	for leader, err := range s.n.Shard(keyspace.TaskSets).Observe(ctx, keyspace.TaskSets+s.name) {
-		if err != nil || leader.Token != 0 {
-			return false
-		}
-		runnable, _ := s.findKeys(ctx)
-		return runnable
-	}
-	return false
+	return s.store.IsUnattended(ctx)
 }
 
-// isPaused reports whether the set has keys, and all of them are paused. Such a set needs no worker.
 func (s *localSet) isPaused(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, s.n.RequestTimeout())
 	defer cancel()
-	runnable, paused := s.findKeys(ctx)
-	return paused && !runnable
-}
-
-// findKeys reads the keys up to the first that is not paused, and reports which sorts it has seen.
-func (s *localSet) findKeys(ctx context.Context) (runnable, paused bool) {
-	for shard := range s.n.Shards() {
-		for stored, err := range s.store.List(ctx, shard) {
-			if err == nil && !stored.Paused {
-				return true, paused
-			}
-			paused = paused || err == nil
-		}
-		if s.store.HasWakeToRun(ctx, shard) {
-			return true, paused
-		}
-	}
-	return false, paused
+	return s.store.IsPaused(ctx)
 }
