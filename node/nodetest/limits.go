@@ -7,7 +7,7 @@ import (
 
 // Time limits of the cluster's own calls, in virtual time, unless the disk is stalled or slow.
 const (
-	openLimit  = 10 * time.Second // Open, which waits for no peer
+	openLimit  = 55 * time.Second // Open, which asks its peers for up to 48 s if the directory is damaged
 	closeLimit = 20 * time.Second // Close, and what Shutdown takes beyond its ctx
 	late       = 50 * time.Millisecond
 )

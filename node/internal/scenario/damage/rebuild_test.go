@@ -131,8 +131,10 @@ func (s *site) wantRefusal(i int, reason string, mayRebuildLater bool) {
 	if !errors.Is(err, node.ErrDirUnusable) || !strings.Contains(err.Error(), reason) || errors.Is(err, base.ErrMayRebuild) != mayRebuildLater {
 		s.t.Fatalf("got %v, want a refusal with %q that a later start may overcome: %t", err, reason, mayRebuildLater)
 	}
-	if took := time.Since(began); took > 9*time.Second {
-		s.t.Errorf("the refusal took %v, want about 8 s at most", took)
+	if took := time.Since(began); took > 41*time.Second {
+		s.t.Errorf("the refusal took %v, want about 40 s at most", took)
+	} else if ranOut := strings.Contains(err.Error(), "time ran out after 40s"); ranOut != (took >= 40*time.Second) {
+		s.t.Errorf("got %v after %v, want the time named only if it has run out", err, took)
 	}
 	s.files(i, "state/MANIFEST-*")
 }
@@ -233,10 +235,14 @@ func TestRebuild_RunsAfterRefusal(t *testing.T) {
 		s.wantBlamed()
 		s.Close(1)
 		s.Close(2)
+		began := time.Now()
 		s.Restart(2)
 		defer s.Kill(2) // nodetest would read the damage.
+		if took := time.Since(began); took > 9*time.Second {
+			t.Errorf("the start took %v, want about 8 s at most", took)
+		}
 		s.write(1)
-		s.wantProblem(0, "it has not rebuilt itself at its start, because")
+		s.wantProblem(0, "it has not rebuilt itself at its start, because time ran out after 8s")
 		if got := s.Node(2).ID(); got != id {
 			t.Errorf("got the ID %s, want %s", got, id)
 		}
