@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -32,10 +33,12 @@ func (c *Client) Events(ctx context.Context) ([]Event, error) {
 
 func (c *call) events() ([]Event, error) {
 	var events []Event
-	for _, e := range c.node.Timeline() {
-		text := describeEvent(e)
+	timeline := c.node.Timeline()
+	label := distinctLabels(timeline)
+	for _, e := range timeline {
+		text := describeEvent(e, label)
 		if cause := moves.Cause(e.Cause); cause != "" && cause != moves.Unknown {
-			text += ": " + describeCause(cause, e.Previous.Label())
+			text += ": " + describeCause(cause, label(e.Previous))
 		}
 		if e.MaxDelay > 0 {
 			text += " (noticed up to " + age(seconds(e.MaxDelay)) + " late)"
@@ -53,8 +56,32 @@ func (c *call) events() ([]Event, error) {
 	return events, nil
 }
 
-func describeEvent(e node.TimelineEvent) string {
-	name, shards := Printable(e.Member.Label()), describeShards(e.Shards)
+// distinctLabels returns a function that names the nodes of a timeline. It adds the start of the UUID to a name
+// that several nodes have had. A rebuilt node would otherwise seem to gain and to lose the same shards.
+func distinctLabels(timeline []node.TimelineEvent) func(node.Member) string {
+	firstID := map[string]string{} // by name
+	isShared := map[string]bool{}
+	for _, e := range timeline {
+		for _, m := range []node.Member{e.Member, e.Previous} {
+			name := m.Label()
+			firstID[name] = cmp.Or(firstID[name], m.ID)
+			isShared[name] = isShared[name] || firstID[name] != m.ID
+		}
+	}
+	return func(m node.Member) string {
+		if isShared[m.Label()] {
+			return withID(Printable(m.Label()), m.ID)
+		}
+		return Printable(m.Label())
+	}
+}
+
+// withID tells a node from others of the same name.
+func withID(name, id string) string { return fmt.Sprintf("%s (%.8s)", name, id) }
+
+func describeEvent(e node.TimelineEvent, label func(node.Member) string) string {
+	name := label(e.Member)
+	shards := describeShards(e.Shards)
 	switch e.Kind {
 	case node.TimelineReachable:
 		return name + " is reachable again"
@@ -75,7 +102,7 @@ func describeEvent(e node.TimelineEvent) string {
 		case e.Member.ID:
 			return fmt.Sprintf("%s regained %s", name, shards)
 		}
-		return fmt.Sprintf("%s took over %s from %s", name, shards, Printable(e.Previous.Label()))
+		return fmt.Sprintf("%s took over %s from %s", name, shards, label(e.Previous))
 	}
 	return name + " " + string(e.Kind)
 }

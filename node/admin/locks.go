@@ -239,17 +239,3 @@ func (c *call) lock() (Lock, error) {
 	}
 	return lockNamed(c.ctx(), s, name)
 }
-
-// noteHolders lets a report tell the lock's current holders from later ones, whose tokens are higher.
-func (c *call) noteHolders() error {
-	l, err := c.lock()
-	if err != nil && !errors.Is(err, node.ErrNotFound) { // The route says that nobody holds the lock.
-		return err
-	}
-	var latest node.Token
-	for _, p := range l.Holders {
-		latest = max(latest, p.Token)
-	}
-	c.query.Set("token", strconv.FormatUint(uint64(latest), 10))
-	return nil
-}

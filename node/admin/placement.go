@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"regexp"
 	"slices"
 
@@ -168,7 +167,7 @@ func (c *call) distinctNames() func(id string) string {
 	}
 	return func(id string) string {
 		if ids := running[name(id)]; len(ids) > 0 && !slices.Contains(ids, id) {
-			return fmt.Sprintf("%s (%.8s)", name(id), id)
+			return withID(name(id), id)
 		}
 		return name(id)
 	}

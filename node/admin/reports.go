@@ -131,7 +131,7 @@ func (c *call) readReport(receipt string) (notice, error) {
 		n, err := a.report(&reader)
 		return n, cmp.Or(reader.err, err)
 	case time.Since(at).Abs() < doneLifetime: // Another node, with another clock, may have issued the receipt.
-		return succeeded("%s", a.done), nil
+		return succeeded("%s", a.done(&reader)), nil
 	}
 	return notice{}, nil
 }

@@ -170,10 +170,10 @@ func TestDashboard_MessagesFollowState(t *testing.T) {
 				change: func() {
 					check(held.Unlock(ctx))
 					harness.MustLock(t, shard, "asked")
-				}, wantLater: "^good: .* no longer hold",
+				}, wantLater: `^good: .*\(node-0\) no longer hold the lock "asked"`,
 			},
 			{
-				action: "force-release?shard=1&name=forced&token=" + strconv.FormatUint(uint64(forced.Token()), 10), want: "^good: The hold was released",
+				action: "force-release?shard=1&name=forced&token=" + strconv.FormatUint(uint64(forced.Token()), 10), want: `^good: The lock "forced" was taken from node-0\.$`,
 				change: func() { time.Sleep(time.Minute) },
 			},
 			{action: "pause-task" + theTask, want: `^good: The task "k" is paused\.$`, change: post("resume-task" + theTask)},
@@ -270,10 +270,50 @@ func TestDashboard_ReportsNodes(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		s.wantMessage(drained, "")
 
+		// The message stays with the removed node, although its successor has the same name and fails too.
+		old := "The node node-1 (" + must(c.Node(0).FindMember("node-1")).ID[:8] + ") is removed"
 		removed := s.submit("remove?node=node-1", "")
-		s.wantMessage(removed, "^degraded: .* not yet rebuilt")
-		c.Add(nil)
-		c.Await("the message says that the removal is complete", func() bool { return messageOf(s.page(removed)) == "good: The node is removed." })
+		s.wantMessage(removed, "^degraded: "+regexp.QuoteMeta(old)+", .* not yet rebuilt")
+		successor := c.Add(func(c *node.Config) { c.Name = "node-1" })
+		c.Await("the message says that the removal is complete", func() bool { return messageOf(s.page(removed)) == "good: "+old+"." })
+		c.Kill(successor)
+		time.Sleep(10 * time.Second)
+		s.wantMessage(removed, "^good: "+regexp.QuoteMeta(old))
+	})
+}
+
+// The confirmation and the message of a release name the holder, whatever it holds. Only the permission to read shows it.
+func TestDashboard_NamesHolder(t *testing.T) {
+	harness.Run(t, 1, &nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		s := serve(t, c.Node(0), tokens())
+		shard := c.Node(0).ShardAt(1)
+		lock := harness.MustLock(t, shard, "invoice")
+		permit := must(shard.Semaphore(t.Context(), "exports", 2, nil))
+		leadership := must(shard.Campaign(t.Context(), "boss", nil))
+		go shard.RunOnce(t.Context(), "bill", nil, func(ctx context.Context, _ *node.Run) ([]byte, error) { // stops with the release
+			<-ctx.Done()
+			return nil, ctx.Err()
+		})
+		time.Sleep(time.Second)
+		const holder = `<dt>holder</dt><dd class="code">node-0</dd>`
+		s.want("GET ui/request-revoke?shard=1&name=invoice", "", 200, holder)
+		for _, tt := range []struct {
+			name  string
+			token node.Token
+			want  string
+		}{
+			{"invoice", lock.Token(), `The lock "invoice"`},
+			{"exports", permit.Token(), `A permit of "exports"`},
+			{"boss", leadership.Token(), `The leadership of "boss"`},
+			{"bill", must(s.Jobs(t.Context(), admin.Query{})).Items[0].Token, `The run of the job "bill"`},
+		} {
+			action := "force-release?shard=1&name=" + tt.name + "&token=" + strconv.FormatUint(uint64(tt.token), 10)
+			s.want("GET ui/"+action, "", 200, holder)
+			if r := s.request(tokenWithout(admin.PermRead), "GET ui/"+action, ""); r.status != 200 || strings.Contains(r.body, holder) {
+				t.Errorf("%s without the permission to read: got %d %s, want a confirmation without the holder", tt.name, r.status, r.body)
+			}
+			s.wantMessage(s.submit(action, ""), "^good: "+tt.want+" was taken from node-0")
+		}
 	})
 }
 

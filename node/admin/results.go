@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/oarlock/oarlock/node"
@@ -53,7 +54,7 @@ func (c *call) reportRevoke() (notice, error) {
 	if at := slices.IndexFunc(l.Holders, func(p Party) bool { return p.Token <= latest }); at >= 0 {
 		return underway("%s was asked to release the lock %s, and still holds it.", l.Holders[at].Node, c.quoted("name")), nil
 	}
-	return succeeded("The holders that were asked no longer hold the lock %s.", c.quoted("name")), nil
+	return succeeded("The holders that were asked (%s) no longer hold the lock %s.", c.query.Get("holder"), c.quoted("name")), nil
 }
 
 func (c *call) reportForgottenJob() (notice, error) {
@@ -74,6 +75,10 @@ func (c *call) reportResumedJobs() (notice, error) {
 		return notice{}, nil
 	}
 	return succeeded("Jobs are no longer held."), nil
+}
+
+func (c *call) describeDiscard() string {
+	return fmt.Sprintf("The message %s from %s was discarded.", c.quoted("id"), c.quoted("key"))
 }
 
 func (c *call) reportDiscardedMessages() (notice, error) {
@@ -188,15 +193,29 @@ func (c *call) reportUndrain() (notice, error) {
 	return succeeded("The node %s is no longer draining.", m.Label()), nil
 }
 
+// pinMember keeps a report on the node that the request names now. The name may pass to a successor, and the
+// cluster may forget the node.
+func (c *call) pinMember() error {
+	m, err := c.member()
+	if err != nil {
+		return err
+	}
+	c.query.Set("node", m.ID)
+	c.query.Set("name", m.Label())
+	return nil
+}
+
 func (c *call) reportRemoval() (notice, error) {
 	m, err := c.memberHealth()
+	name := withID(c.query.Get("name"), c.query.Get("node"))
+	removed := succeeded("The node %s is removed.", name)
 	switch {
 	case !m.Removed: // The cluster forgets a removed node after a while.
-		return whileAbsent(err, succeeded("The node is removed."))
+		return whileAbsent(err, removed)
 	case m.Replicas > 0:
-		return underway("The node %s is removed, but its replicas are not yet rebuilt on other nodes.", m.Label()), nil
+		return underway("The node %s is removed, but its replicas are not yet rebuilt on other nodes.", name), nil
 	}
-	return succeeded("The node is removed."), nil
+	return removed, nil
 }
 
 // memberHealth is like member, and agrees with the rest of the page.

@@ -160,7 +160,7 @@ The holder may still be working. Only resources that check tokens are safe from 
 		}); err != nil {
 			return err
 		}
-		return r.done("Released %v with token %v in shard %v.", name, token, g.shard)
+		return r.done("%v in shard %v, with token %v, was taken from %v.", g.what, g.shard, token, g.holder)
 	})
 	whereFlags(cmd, &w)
 	return cmd

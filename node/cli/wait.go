@@ -33,7 +33,7 @@ not answer yet is tried again. Without --timeout, the command waits indefinitely
 
 The command also waits until the node's loops, tasks and callbacks work, if they
 work on a peer. Work that fails on other nodes does not delay it, so that a fix
-can be rolled out.
+can be rolled out. The command then names the node that is not ready.
 
 If --url has several nodes, each of them that answers must have caught up, and
 its work must succeed. So give only the restarted node during a rollback.`,
@@ -58,6 +58,9 @@ its work must succeed. So give only the restarted node during a rollback.`,
 				p.clear()
 				for _, url := range silent {
 					r.log.line("%v does not answer, and was not checked.", url)
+				}
+				if !available {
+					r.noteOtherNodes()
 				}
 				return r.result(s, func() { r.out.line("%v", r.out.headline(s)) })
 			case errors.Is(err, admin.ErrUnauthenticated), errors.Is(err, admin.ErrForbidden):
@@ -102,6 +105,23 @@ func (r *run) settled(availableOnly bool) (s admin.Status, silent []string, err 
 		err = base.Mark(err, &verdictError{s.Verdict})
 	}
 	return s, silent, err
+}
+
+// noteOtherNodes names the nodes that may run a broken release. They do not delay the command, because the node
+// that it has checked may be part of the rollback.
+func (r *run) noteOtherNodes() {
+	ctx, cancel := context.WithTimeout(r.ctx, restartPatience)
+	defer cancel()
+	readiness, err := r.client.Readiness(ctx)
+	switch {
+	case err != nil:
+		r.log.line("The other nodes could not be checked: %v", err)
+	case !readiness.Started:
+		r.log.line("Another node needs attention: %v.", readiness.Reason)
+	}
+	if len(readiness.FailedClients) > 0 {
+		r.log.line("Check that no new release has caused the recent failure of %v.", joinSome(readiness.FailedClients, 7))
+	}
 }
 
 // answers reports whether a node's admin API answers at all.

@@ -52,15 +52,18 @@ func TestWait_BrokenReleaseOnOtherNode(t *testing.T) {
 				t.Errorf("status of node %d: got %q, want %q", i, out, reason)
 			}
 			out, err := execute(t, n, "wait", "--timeout=3s")
-			if isBroken := i == 2; (err != nil) != isBroken || strings.Contains(out, "has not worked") != isBroken {
-				t.Errorf("wait for node %d: got %q, %v, want a failure and its reason only on the broken node", i, out, err)
+			if isBroken := i == 2; (err != nil) != isBroken || !strings.Contains(out, "has not worked") {
+				t.Errorf("wait for node %d: got %q, %v, want the reason, and a failure only on the broken node", i, out, err)
+			}
+			if i != 2 && !strings.Contains(out, reason) {
+				t.Errorf("wait for node %d: got %q, want a note with %q", i, out, reason)
 			}
 		}
 		c.Shutdown(2)
 		c.Restart(2)
 		go c.Node(2).Own(t.Context(), nil, work) // Stops with the node.
-		if out, err := execute(t, c.Node(2), "wait", "--timeout=1m"); err != nil {
-			t.Errorf("after the rollback: got %q, %v, want success", out, err)
+		if out, err := execute(t, c.Node(2), "wait", "--timeout=1m"); err != nil || strings.Contains(out, "needs attention") {
+			t.Errorf("after the rollback: got %q, %v, want success without a note", out, err)
 		}
 	})
 }

@@ -51,7 +51,7 @@ func TestDashboard(t *testing.T) {
 		t.Fatalf("before the confirmation: got %v, want the lock held", err)
 	}
 	b.press("#confirm")
-	b.awaitText("The hold was released.")
+	b.awaitText(`The lock "invoice/acme" was taken from app-1.`)
 	<-stuck.Done()
 	if err := <-granted; err != nil || !errors.Is(stuck.Check(), node.ErrLost) {
 		t.Errorf("got %v for the waiter and %v for the holder, want nil and ErrLost", err, stuck.Check())

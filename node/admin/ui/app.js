@@ -65,14 +65,23 @@ function patch(node, next) {
 }
 
 // update brings a live region up to date. The focus stays on a link with the same target, so that Enter
-// never acts on a row that has moved there.
+// never acts on a row that has moved there. If the focused element is gone, the focus goes to its card.
 function update(region, next) {
-  const href = document.activeElement.getAttribute("href");
-  const same = () => [...region.querySelectorAll("a")].filter((a) => a.getAttribute("href") === href);
-  const focused = same().indexOf(document.activeElement);
+  const focused = document.activeElement;
+  const hadFocus = region.contains(focused);
+  const href = focused.getAttribute("href");
+  const card = focused.closest("section[id]")?.id;
+  const sameLinks = () => [...region.querySelectorAll("a")].filter((a) => a.getAttribute("href") === href);
+  const position = sameLinks().indexOf(focused);
   region.className = next.className;
   patch(region, next);
-  if (focused >= 0) (same()[focused] ?? same()[0] ?? byId("main")).focus({ preventScroll: true });
+  if (!hadFocus) return;
+  const choices = href === null ? [focused] : [sameLinks()[position], sameLinks()[0]];
+  // An element that is removed or folded away refuses the focus.
+  for (const choice of [...choices, byId(card), byId("main")]) {
+    choice?.focus({ preventScroll: true });
+    if (choice === document.activeElement) return;
+  }
 }
 
 // A page that cannot be loaded again, such as a confirmation, takes only the verdict from another page.
