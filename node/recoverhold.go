@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/client/session"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
@@ -34,6 +35,17 @@ func (n *Node) heldByRecovery() (shards []int) {
 		}
 	}
 	return shards
+}
+
+// jobHoldFindings reports that a restore or a recovery holds jobs.
+func (n *Node) jobHoldFindings() []finding.Finding {
+	switch {
+	case n.heldByRestore():
+		return []finding.Finding{finding.New(finding.JobsHeld, "jobs are held after a restore: none runs until they are resumed")}
+	case len(n.heldByRecovery()) > 0:
+		return []finding.Finding{finding.New(finding.JobsHeld, "jobs are held after a recovery: the recovered shards run none until they are resumed")}
+	}
+	return nil
 }
 
 // resumeRecovered ends the job hold of each recovered shard, by a change of its layout.

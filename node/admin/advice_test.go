@@ -140,6 +140,33 @@ func TestAdvice_SilentNode(t *testing.T) {
 	}
 }
 
+// Gossip cannot tell a crash from a process that still runs, so the advice covers both.
+func TestAdvice_ProcessMayStillRun(t *testing.T) {
+	for name, tt := range map[string]struct {
+		stop   func(*nodetest.Cluster, int)
+		mayRun bool
+	}{
+		"Frozen":      {stop: (*nodetest.Cluster).Pause, mayRun: true},
+		"Partitioned": {stop: (*nodetest.Cluster).Isolate, mayRun: true},
+		"ShutDown":    {stop: func(c *nodetest.Cluster, i int) { c.Shutdown(i) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Run(t, 3, &nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+				s := serve(t, c.Node(0), tokens())
+				tt.stop(c, 2)
+				awaitPage(c, "the node is down", func() bool { return s.find("nodes", `data-step="(\w+)"`) == "start" })
+				card := s.find("nodes", `(?s)data-step="start"(.*?)</section>`)
+				status := fmt.Sprint(must(s.Status(t.Context())))
+				for _, advice := range []string{card, status} {
+					if strings.Contains(advice, "process still runs") != tt.mayRun {
+						t.Errorf("got %s, want advice for a running process: %t", advice, tt.mayRun)
+					}
+				}
+			})
+		})
+	}
+}
+
 // A worker that has crashed cannot be asked, so the advice names it.
 func TestAdvice_FailedClient(t *testing.T) {
 	harness.Run(t, 2, &nodetest.Options{Shards: 1, Replicas: 1, NoReplicas: 1}, func(t *testing.T, c *nodetest.Cluster) {

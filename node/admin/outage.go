@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/codes"
 )
 
 const (
@@ -22,6 +24,7 @@ const (
 // An outage explains the verdict unavailable at the top of every page.
 type outage struct {
 	Effect string
+	Next   string
 	Down   string // a sentence about the nodes with replicas that are down; empty if there are none
 	// Unexplained means that some stopped shard has a quorum of nodes that seem to be up. Gossip takes
 	// seconds to notice a failure, and never notices some faults.
@@ -34,7 +37,7 @@ func outageOf(h node.Health) *outage {
 	if len(stopped) == 0 {
 		return nil
 	}
-	o := &outage{}
+	o := &outage{Next: codes.GeneralStep(finding.ShardsOwnerless)}
 	switch user := slices.DeleteFunc(slices.Clone(stopped), func(shard int) bool { return shard == 0 }); len(user) {
 	case len(h.Shards) - 1:
 		o.Effect = "All shards have stopped, so writes, locks and tasks fail or wait."
@@ -82,12 +85,10 @@ func describeDown(names []string) string {
 	if len(names) == 0 {
 		return ""
 	}
-	verb := " are down."
 	if len(names) == 1 {
-		verb = " is down."
+		return sentence(describeNodes(names) + " is down")
 	}
-	nodes := describeNodes(names)
-	return strings.ToUpper(nodes[:1]) + nodes[1:] + verb
+	return sentence(describeNodes(names) + " are down")
 }
 
 // describeNodes names a few nodes, and counts many. There must be at least one.

@@ -24,7 +24,7 @@ func (s *site) wantOverview(want, notWant []string) {
 
 // The dashboard and the status promise a rebuild only if some node can take the replicas.
 func TestDashboard_NodeIsDown(t *testing.T) {
-	const promise, cure = "are rebuilt after", "start that node, or add a node"
+	const promise, cure = "are rebuilt after", "If it cannot return, add a node"
 	for name, tt := range map[string]struct {
 		nodes, clients int
 		want, notWant  string
@@ -40,9 +40,12 @@ func TestDashboard_NodeIsDown(t *testing.T) {
 				c.Kill(victim)
 				time.Sleep(20 * time.Second)
 				s.wantOverview([]string{tt.want}, []string{tt.notWant})
-				warnings := strings.Join(must(s.Status(t.Context())).Warnings, "\n")
-				if strings.Contains(warnings, cure) != (tt.want == cure) {
-					t.Errorf("got the warnings %q, want the cure only without a spare node", warnings)
+				problems := must(s.Status(t.Context())).Problems
+				if strings.Contains(strings.Join(problems, "\n"), cure) != (tt.want == cure) {
+					t.Errorf("got the problems %q, want the cure only without a spare node", problems)
+				}
+				if got := must(c.Node((victim + 1) % 3).Health(t.Context())).Problems; !slices.Equal(got, problems) {
+					t.Errorf("got %q from Health, want the problems of the status, %q", got, problems)
 				}
 			})
 		})

@@ -21,8 +21,9 @@ type Member struct {
 	Draining   bool              `json:"draining,omitempty"`
 	NoReplicas bool              `json:"no_replicas,omitempty"`
 	Removed    bool              `json:"removed,omitempty"`
-	Disk       string            `json:"disk,omitempty"`  // low, stalled or empty
-	Unfit      node.UnfitReason  `json:"unfit,omitempty"` // empty if the node is fit for work
+	Disk       string            `json:"disk,omitempty"`   // low, stalled or empty
+	Unfit      node.UnfitReason  `json:"unfit,omitempty"`  // empty if the node is fit for work
+	Repair     node.RepairStep   `json:"repair,omitempty"` // see node.Repair
 	Release    string            `json:"release,omitempty"`
 	Security   string            `json:"security,omitempty"`
 	Format     uint32            `json:"format"`
@@ -89,7 +90,7 @@ func membersOf(h node.Health) []Member {
 			ID: m.ID, Name: m.Label(), Addr: m.Addr, Zone: m.Zone, Tags: m.Tags, State: m.State.String(),
 			Up: m.Up, Draining: m.Draining, NoReplicas: m.NoReplicas, Removed: m.Removed, Unfit: m.Unfit,
 			Security: string(m.Security), Format: m.Format, Owned: m.Owned, Replicas: m.Replicas, Lagging: m.Lagging,
-			Release: m.Release, OwnsSystemShard: hasSystemOwner(h) && h.Shards[0].Owner == m.ID,
+			Repair: m.Repair.Step, Release: m.Release, OwnsSystemShard: hasSystemOwner(h) && h.Shards[0].Owner == m.ID,
 		}
 		if m.DiskStalled {
 			member.Disk = "stalled"

@@ -170,6 +170,7 @@ func parseTemplates() map[string]*template.Template {
 		"link": link, "count": count, "number": number, "ranges": Ranges, "shards": describeShards,
 		"age": age, "utc": utc, "join": strings.Join, "owned": ownedUserShards, "delayCause": base.DescribeDelayCause,
 		"printable":    Printable,
+		"sentence":     sentence,
 		"lacksHolders": func(s TaskSet) bool { return s.Held+s.Paused < s.Tasks },
 		"ofCron":       func(job Text) bool { return strings.HasPrefix(string(job), cronPrefix) },
 	}).ParseFS(files, "ui/layout.html", "ui/parts.html", "ui/loop-parts.html"))

@@ -38,48 +38,24 @@ func TestReadinessOf(t *testing.T) {
 	}
 }
 
-// The step follows from what has happened to the absent node, and from the nodes that can take its replica.
-func TestRepairsOf(t *testing.T) {
+// A node that is down is listed while it has replicas, and afterwards unless it was removed or replaced.
+func TestCurrentMembers(t *testing.T) {
 	for name, tt := range map[string]struct {
-		state                                      node.MemberState
-		removed, ephemeral, isOutage, hasSuccessor bool
-		isCopying                                  bool     // the first spare has a joining replica
-		spares                                     []string // names
-		wantStep                                   repairStep
-		wantSpare, wantListedAfterward             bool
+		state               node.MemberState
+		removed             bool
+		otherName           string
+		wantListedAfterward bool
 	}{
-		"Suspect":          {state: node.MemberSuspect, wantListedAfterward: true},
-		"Outage":           {state: node.MemberFailed, isOutage: true, wantListedAfterward: true},
-		"Down":             {state: node.MemberFailed, wantStep: stepStart, wantListedAfterward: true},
-		"DownBesideSpare":  {state: node.MemberLeft, spares: []string{"new"}, wantStep: stepStart, wantSpare: true, wantListedAfterward: true},
-		"SharedName":       {state: node.MemberFailed, spares: []string{"old"}, wantStep: stepStart, wantSpare: true},
-		"Successor":        {state: node.MemberFailed, spares: []string{"old"}, hasSuccessor: true, wantStep: stepRemove, wantSpare: true},
-		"RemovedFirst":     {state: node.MemberFailed, removed: true, wantStep: stepAdd},
-		"Ephemeral":        {state: node.MemberFailed, ephemeral: true, wantStep: stepAdd, wantListedAfterward: true},
-		"RemovedWithSpare": {state: node.MemberFailed, removed: true, spares: []string{"new"}, wantStep: stepCopy, wantSpare: true},
-		"Copying":          {state: node.MemberFailed, spares: []string{"old"}, isCopying: true, wantStep: stepCopy, wantSpare: true},
+		"Suspect":    {state: node.MemberSuspect, otherName: "old", wantListedAfterward: true},
+		"Failed":     {state: node.MemberFailed, otherName: "new", wantListedAfterward: true},
+		"Left":       {state: node.MemberLeft, otherName: "new", wantListedAfterward: true},
+		"SharedName": {state: node.MemberFailed, otherName: "old"},
+		"Removed":    {state: node.MemberFailed, removed: true, otherName: "new"},
 	} {
-		h := node.Health{Verdict: node.VerdictDegraded, Members: []node.MemberHealth{
-			{Member: node.Member{ID: "lost", Name: "old", State: tt.state}, Removed: tt.removed, Ephemeral: tt.ephemeral, HasSuccessor: tt.hasSuccessor, Replicas: 1},
+		h := node.Health{Members: []node.MemberHealth{
+			{Member: node.Member{ID: "lost", Name: "old", State: tt.state}, Removed: tt.removed, Replicas: 1},
+			{Member: node.Member{ID: "other", Name: tt.otherName, State: node.MemberAlive}, Up: true},
 		}}
-		for _, spare := range tt.spares {
-			h.Members = append(h.Members, node.MemberHealth{Member: node.Member{ID: "spare", Name: spare, State: node.MemberAlive}, Up: true})
-		}
-		replicas := []node.ReplicaHealth{{Node: "lost", Role: node.ReplicaVoter}}
-		if tt.isCopying {
-			replicas = []node.ReplicaHealth{{Node: "spare", Role: node.ReplicaJoining}, {Node: "lost", Role: node.ReplicaLeaving}}
-		}
-		h.Shards = []node.ShardHealth{{}, {Shard: 1, Replicas: replicas}}
-		if tt.isOutage {
-			h.Verdict = node.VerdictUnavailable
-		}
-		var got repair
-		if all := repairsOf(h); len(all) > 0 {
-			got = all[0]
-		}
-		if got.Step != tt.wantStep || got.HasSpare != tt.wantSpare {
-			t.Errorf("%s: got %+v, want step %q and a spare: %t", name, got, tt.wantStep, tt.wantSpare)
-		}
 		if len(currentMembers(h)) != len(h.Members) {
 			t.Errorf("%s: a node with a replica is not listed", name)
 		}

@@ -95,7 +95,7 @@ func TestDashboard_SecondFailure(t *testing.T) {
 		}
 		for range sites {
 			got := <-done
-			if got.ShardsWithoutOwner != 6 || slices.ContainsFunc(got.Warnings, func(w string) bool { return strings.Contains(w, "add a node") }) {
+			if got.ShardsWithoutOwner != 6 || slices.ContainsFunc(slices.Concat(got.Problems, got.Warnings), func(w string) bool { return strings.Contains(w, "add a node") }) {
 				t.Errorf("got %d shards without an owner and %q, want 6 and no advice to add a node", got.ShardsWithoutOwner, got.Warnings)
 			}
 		}

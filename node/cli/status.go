@@ -85,8 +85,9 @@ func (s *stream) headline(st admin.Status) safe {
 
 // status prints what follows the headline. Its length does not depend on the number of shards.
 func (s *stream) status(st admin.Status) {
-	notes(s, "Problems", st.Problems)
-	notes(s, "Warnings", st.Warnings)
+	found := st.Notes()
+	notes(s, "Problems", withNextSteps(found.Problems))
+	notes(s, "Warnings", withNextSteps(found.Warnings))
 	s.line("")
 	if st.Cluster != "" {
 		s.line("Cluster:  %v, format %v", clusterLabel(st.ClusterName, st.Cluster), st.Format)
@@ -135,6 +136,17 @@ func (s *stream) status(st admin.Status) {
 	if more := len(members) - maxStatusMembers; more > 0 {
 		s.line("and %v more; the members command lists them all", more)
 	}
+}
+
+func withNextSteps(notes []admin.Note) (items []safe) {
+	for _, n := range notes {
+		item := text("%v", n.Text)
+		if n.Next != "" {
+			item += text("\n    Next: %v", n.Next)
+		}
+		items = append(items, item)
+	}
+	return items
 }
 
 // unread names the lines that are missing only because shards did not answer.

@@ -68,6 +68,26 @@ func TestWait_BrokenReleaseOnOtherNode(t *testing.T) {
 	})
 }
 
+// The restart of a node may bring the fix for a stuck entity, but would lose the last valid value of a Live.
+func TestWait_Findings(t *testing.T) {
+	startSignalLoop()
+	harness.Run(t, 1, &nodetest.Options{Shards: 1, Replicas: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		n := c.Node(0)
+		countOnce(t.Context(), n, "counters", "acme")
+		time.Sleep(2 * time.Minute)
+		wantOutput(t, n, "is stuck", "status")
+		wantOutput(t, n, "Degraded: no node may fail", "wait", "--timeout=3s")
+
+		if _, err := (node.Typed[int]{Shard: n.ShardAt(1)}).Live(t.Context(), "limit", 1); err != nil {
+			t.Fatal(err)
+		}
+		harness.MustPut(t, n.ShardAt(1), "limit", "ten")
+		time.Sleep(time.Second)
+		wantOutput(t, n, "does not use it\n    Next: write a valid value", "status")
+		wantOutput(t, n, `gave up waiting: the cluster is degraded: node node-0: the value of key "limit"`, "wait", "--timeout=3s")
+	})
+}
+
 // A release breaks only the function of a scheduled loop, so its process is ready until the next round.
 func TestWait_ReleaseFailsInNextRound(t *testing.T) {
 	startSignalLoop()

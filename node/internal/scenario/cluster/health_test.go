@@ -10,8 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
@@ -54,8 +52,9 @@ func TestHealth_FollowsFailures(t *testing.T) {
 		c.Kill(owner)
 		c.Await("the owner has failed", func() bool { return hasEvent(n, node.TimelineFailed, name) })
 		h = awaitVerdict(t, c, n, node.VerdictDegraded)
-		if diff := cmp.Diff([]string{"node " + name + " has failed"}, h.Problems); diff != "" || h.FailureTolerance != 0 {
-			t.Errorf("got tolerance %d, want 0; problems: %s", h.FailureTolerance, diff)
+		want := "node " + name + " has failed: start " + name + " again"
+		if len(h.Problems) != 1 || !strings.HasPrefix(h.Problems[0], want) || h.FailureTolerance != 0 {
+			t.Errorf("got tolerance %d and the problems %q, want 0 and only %q", h.FailureTolerance, h.Problems, want)
 		}
 		if !slices.ContainsFunc(n.Timeline(), func(e node.TimelineEvent) bool {
 			return e.Kind == node.TimelineOwner && e.Previous.Name == name && slices.Contains(e.Shards, 1)

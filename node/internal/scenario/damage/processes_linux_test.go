@@ -231,7 +231,7 @@ func TestRebuild_Processes(t *testing.T) {
 			u.start() // The start moves the log into tables.
 			awaitReal(u.t, "the node is back", w.isWhole)
 			u.harm("state/*.sst", flipped)
-			asksForRestart := func(problem string) bool { return strings.Contains(problem, "restart the node") }
+			asksForRestart := func(problem string) bool { return strings.Contains(problem, "then restart node") }
 			awaitReal(u.t, "the node finds the damage", func() bool {
 				return u.failures.Load() > 0 || slices.ContainsFunc(health(u.t, w.client).Problems, asksForRestart)
 			})

@@ -66,7 +66,7 @@ func TestDamagedTable_Read(t *testing.T) {
 				defer s.Kill(2) // nodetest would read the damage.
 				s.rot(2, how, coldValue(25))
 				reads[read](s)
-				s.wantProblem(0, "restart the node")
+				s.wantProblem(0, "restart node node-")
 				s.Kill(1)
 				s.write(1)
 				s.must(s.Node(2).Err())
@@ -178,7 +178,7 @@ func TestDamagedTable_Compaction(t *testing.T) {
 				t.Fatal("the writes have stopped again")
 			}
 			restarted = true
-			s.wantProblem(0, "restart the node")
+			s.wantProblem(0, "restart node node-")
 			s.Close(2)
 			s.Restart(2)
 		})
@@ -231,7 +231,7 @@ func TestDamagedTable_Exhausted(t *testing.T) {
 		var acked map[string][]byte
 		var untilAsked, untilStalled int
 		for range mib / step {
-			if !strings.Contains(fmt.Sprint(health(t, s.Node(0)).Problems), "restart the node") {
+			if !strings.Contains(fmt.Sprint(health(t, s.Node(0)).Problems), "restart node node-") {
 				untilAsked += step
 			}
 			if s.log.Count("takes no more writes") == 0 {
