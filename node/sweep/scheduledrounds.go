@@ -46,8 +46,8 @@ func (s *scheduledRounds) awaitStart(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	// A range of release 0.11.0 stands for the open rounds in it. An outdated copy of the record would lack some of them.
-	hasRanges := loops.LedgerOf(s.pos.Position) == nil && len(s.pos.Pending) > 0 && !loops.HasEvery(s.pos.Position)
+	// An outdated copy of the record would lack some of the rounds in a range.
+	hasRanges := loops.HasRanges(s.pos.Position) && !loops.HasEvery(s.pos.Position)
 	return s.worker.control.await(ctx, func(c *control) bool {
 		return !hasRanges || s.pos.Round <= c.Closed || slices.Contains(c.Open, s.pos.Round)
 	})

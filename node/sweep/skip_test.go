@@ -3,7 +3,6 @@
 package sweep_test
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -42,18 +41,19 @@ func TestSchedule_ControlIsBehindPosition(t *testing.T) {
 			harness.WantErr(t, "UpdateControl", err, nil)
 		}
 		sleepUntil(3*night + 10*time.Second)
-		var open []int64
+		open := []int64{dueOf(1).UnixNano(), dueOf(2).UnixNano(), dueOf(3).UnixNano()}
 		f.redeclare(func() {
 			f.setFault(nil)
 			p := f.position()
 			p.Checkpoint.Ledger = nil
+			p.Pending = []*looppb.Pending{{Key: []byte(customer(9)), Round: open[0], Latest: open[2], FailedFor: int64(time.Minute)}}
 			value, _ := p.MarshalVT()
 			harness.MustPut(t, f.Node(0).ShardAt(1), loops.ID{Loop: f.Name, Size: 1}.Key(), string(value))
 			_, _, err := f.Node(0).ShardAt(1).DeletePrefix(t.Context(), keyspace.Debts)
 			f.must(err)
 			update(func(c *looppb.Control) {
-				open = slices.Clone(c.Open)
-				c.Open = c.Open[:1]
+				c.Open = open[:1]
+				c.Closed = 0
 			})
 		})
 		time.Sleep(10 * time.Second)

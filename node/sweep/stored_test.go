@@ -75,8 +75,7 @@ func TestLoop_HugeKeys(t *testing.T) {
 	})
 }
 
-// Failing keys for which the position has no room are retried, also by the next holder. Release 0.11.0 would find them too,
-// because it lists a round again if keys are skipped.
+// More failing keys than a position could name are retried, also by the next holder.
 func TestLoop_SurplusKeys(t *testing.T) {
 	isBad := func(key string) bool { return key[5]%2 == 1 }
 	for title, test := range map[string]struct {
@@ -98,9 +97,6 @@ func TestLoop_SurplusKeys(t *testing.T) {
 				}
 				if got := f.summary(); got.Failing != 1500 || got.Finished != got.Round {
 					t.Errorf("got %+v, want a finished round with 1,500 failing keys", got)
-				}
-				if got := f.position(); len(got.Pending) > 900 || len(got.Pending)+int(got.Skipped) != 1500 {
-					t.Errorf("got %d copied and %d skipped keys, want a bounded copy that counts all 1,500", len(got.Pending), got.Skipped)
 				}
 				if test.moves {
 					f.redeclare(func() {})

@@ -118,7 +118,7 @@ func (all Parts) count(round, finished int64) (sum Count) {
 
 func (p record) count(round, finished int64) Count {
 	l := p.ledger()
-	latest := &looppb.Count{Round: p.Round, Done: CheckpointOf(p.Position).GetDone(), Owing: l.RoundOwing, NewlyFailing: l.NewlyFailing}
+	latest := &looppb.Count{Round: p.Round, Done: CheckpointOf(p.Position).GetDone(), Owing: l.ListedFailing, NewlyFailing: l.NewlyFailing}
 	// A key gets its rounds in order. It was therefore failing when a round finished if its oldest debt is no later than that
 	// round. The keys of a skipped round are unreported too, but count only as far as keys owe this round.
 	var unreported int64

@@ -55,26 +55,34 @@ func MoveStrays(ctx context.Context, n *node.Node, d Division, keepsDebts bool) 
 		return err
 	}
 	defer func() { _ = lock.Unlock(ctx) }() // After an error, the node releases the lock in the background.
-	_, err = bridge.CollectShards(n, func(s *node.Shard) ([]struct{}, error) {
-		if err := clearFormerCounts(ctx, s, d); err != nil {
-			return nil, err
-		}
-		for {
-			strays, err := firstStrays(ctx, s, d, strayBatch)
-			if err != nil || len(strays) == 0 {
-				return nil, err
-			}
-			if keepsDebts {
-				if err := postStrays(ctx, n, d.Loop, strays); err != nil {
-					return nil, err
-				}
-			}
-			if err := deleteUnchanged(ctx, s, strays); err != nil {
-				return nil, err
-			}
-		}
-	})
+	_, err = bridge.CollectShards(n, func(s *node.Shard) ([]struct{}, error) { return nil, moveShard(ctx, n, s, d, keepsDebts) })
 	return err
+}
+
+// moveShard clears the counts of the former positions only with the last strays. A held round would finish if its keys were
+// missing from both the counts and the inbox. Those strays still exist then, so a crash leaves no count behind for good.
+func moveShard(ctx context.Context, n *node.Node, s *node.Shard, d Division, keepsDebts bool) error {
+	for {
+		strays, err := firstStrays(ctx, s, d, strayBatch+1)
+		if err != nil {
+			return err
+		}
+		isLast := len(strays) <= strayBatch
+		strays = strays[:min(len(strays), strayBatch)]
+		if keepsDebts {
+			if err := postStrays(ctx, n, d.Loop, strays); err != nil {
+				return err
+			}
+		}
+		if isLast {
+			if err := clearFormerCounts(ctx, s, d); err != nil || len(strays) == 0 {
+				return err
+			}
+		}
+		if err := deleteUnchanged(ctx, s, strays); err != nil {
+			return err
+		}
+	}
 }
 
 func postStrays(ctx context.Context, n *node.Node, loop string, strays []node.Record) error {
@@ -114,9 +122,11 @@ func clearFormerCounts(ctx context.Context, s *node.Shard, d Division) error {
 		if !ok || p.Pool == d.Pool || LedgerOf(p.Position).GetOwing() == 0 {
 			continue
 		}
-		p.Pending = nil
-		p.Skipped = 0
-		p.Checkpoint.Ledger = &looppb.Ledger{Paused: p.Checkpoint.Ledger.Paused}
+		former := p.Checkpoint.Ledger
+		p.Checkpoint.Ledger = &looppb.Ledger{Paused: former.Paused}
+		for _, c := range former.Earlier { // The pool may return during a hold, and then lists none of these rounds again.
+			p.Checkpoint.Ledger.Earlier = append(p.Checkpoint.Ledger.Earlier, &looppb.Count{Round: c.Round, Done: c.Done})
+		}
 		if _, err := s.Txn(ctx, node.Txn{If: []node.Cond{node.ModIs(r.Key, r.Mod)}, Then: []node.Op{PutOp(r.Key, p)}}); err != nil {
 			return err
 		}
