@@ -40,6 +40,12 @@ func (a *account) bill(due time.Time) {
 	a.nights = append(a.nights, due.UTC().Format("Jan 2 15:04"))
 }
 
+func (a *account) count() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.nights)
+}
+
 func (a *account) want(nights ...string) {
 	a.t.Helper()
 	a.mu.Lock()

@@ -10,6 +10,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/internal/upper/loops"
 	"github.com/oarlock/oarlock/node/internal/upper/loops/looppb"
+	"github.com/oarlock/oarlock/node/sweep"
 )
 
 // After a skip in an outage, the keys that have failed still owe the round, and no further key gets it.
@@ -24,6 +25,30 @@ func TestSchedule_SkipInOutage(t *testing.T) {
 		sleepUntil(2*night - time.Second)
 		if got := f.tally(nil); owing == 0 || owing > 500 || got.never != 2000-owing {
 			t.Errorf("got %+v, want calls only for the %d keys that have failed before the skip", got, owing)
+		}
+	})
+}
+
+// Nights that are skipped while no process runs are on record, and the loop shows as skipped until a later round has finished.
+func TestSchedule_SkipIsOnRecord(t *testing.T) {
+	withFleet(t, small(nightly(), 4), func(t *testing.T, f *fleet) {
+		sleepUntil(night + 5*time.Second)
+		f.redeclare(func() {
+			sleepUntil(3*night + 5*time.Second)
+			f.must(loops.Skip(t.Context(), f.Node(0), f.Name, dueOf(3)))
+		})
+		time.Sleep(10 * time.Second)
+		rounds, err := sweep.History(t.Context(), f.Node(0), f.Name)
+		if err != nil || len(rounds) != 2 || !rounds[1].Due.Equal(dueOf(2)) || !rounds[1].Through.Equal(dueOf(3)) {
+			t.Errorf("got %+v, %v, want a skip from the second to the third night", rounds, err)
+		}
+		if got := f.summary(); !got.Skipped.Equal(dueOf(3)) || !got.Next.Equal(dueOf(4)) {
+			t.Errorf("got %+v, want a skipped loop that waits for the fourth night", got)
+		}
+		sleepUntil(4*night + 5*time.Second)
+		f.wantFinished(1, 4)
+		if got := f.summary(); !got.Skipped.IsZero() {
+			t.Errorf("got %+v, want no skip after a finished round", got)
 		}
 	})
 }
