@@ -1,7 +1,6 @@
 package cron
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -88,8 +87,7 @@ func (r *runner) describeDifference(callers map[string]reading) string {
 		if r.inOtherZone(caller.Schedule, caller.Zone) { // reportZones names this caller.
 			continue
 		}
-		scope := cmp.Or(caller.Scope, r.clocks.scope) // Release 0.11.0 publishes no scope.
-		declared := strings.TrimSpace(fmt.Sprintf("%q %s", caller.Schedule, scope))
+		declared := strings.TrimSpace(fmt.Sprintf("%q %s", caller.Schedule, caller.Scope))
 		nodes[declared] = append(nodes[declared], caller.Name)
 	}
 	if len(nodes) < 2 {
