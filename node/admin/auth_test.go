@@ -20,14 +20,14 @@ func routePermissions() map[string]admin.Permission {
 	return byPermission(map[admin.Permission]string{
 		admin.PermStatus: "GET status,GET members,GET shards,GET plan,GET events,GET startup,GET readiness",
 		admin.PermRead: "GET locks,GET lock-summary,GET jobs,GET schedules,GET services,GET pools,GET partitions,GET records,GET find-records,GET record,GET watch,GET election,GET held-jobs," +
-			"GET schedule-runs,GET unhealthy-instances,GET entity-kinds,GET entity,GET entity-messages,GET task-sets,GET tasks,GET why,GET loops,GET loop,GET loop-history,GET loop-keys",
+			"GET schedule-runs,GET unhealthy-instances,GET entity-kinds,GET entity,GET entity-messages,GET task-sets,GET tasks,GET why,GET loops,GET loop,GET loop-history,GET loop-keys,GET loop-key-result",
 		admin.PermBackup: "POST backup,POST confirm-backup",
 		admin.PermWrite:  "PUT record,DELETE record",
 		admin.PermOperate: "POST force-release,POST request-revoke,POST forget-job,POST drain,POST undrain,POST remove,POST set-replicas," +
 			"POST pause-schedule,POST resume-schedule,POST trigger-schedule,POST delete-schedule," +
 			"POST plan-recovery,POST recover,POST finish-upgrade,POST verify," +
 			"PUT task,DELETE task,POST pause-task,POST resume-task,POST restart-task," +
-			"POST pause-loop,POST resume-loop,POST trigger-loop,POST skip-loop-rounds,POST delete-loop," +
+			"POST pause-loop,POST resume-loop,POST trigger-loop,POST skip-loop-rounds,POST finish-loop-rounds,POST delete-loop," +
 			"POST retry-loop-key,POST redo-loop-keys,POST drop-loop-debts,POST drop-all-loop-debts," +
 			"POST complete-job,POST complete-schedule,POST resume-jobs,POST discard-message,POST discard-messages",
 	})
@@ -41,7 +41,7 @@ func screenPermissions() map[string]admin.Permission {
 		admin.PermWrite:  "put-record,delete-record",
 		admin.PermOperate: "force-release,request-revoke,forget-job,discard-message,discard-messages,drain,undrain,remove," +
 			"put-task,delete-task,pause-task,resume-task,restart-task," +
-			"pause-loop,resume-loop,trigger-loop,skip-loop-rounds,delete-loop,retry-loop-key,redo-loop-keys,drop-loop-debts," +
+			"pause-loop,resume-loop,trigger-loop,skip-loop-rounds,finish-loop-rounds,delete-loop,retry-loop-key,redo-loop-keys,drop-loop-debts," +
 			"pause-schedule,resume-schedule,trigger-schedule,delete-schedule,complete-job,complete-schedule,resume-jobs,finish-upgrade",
 		admin.PermBackup: "backup",
 	})

@@ -79,7 +79,7 @@ func TestClient_Loop(t *testing.T) {
 
 		got := must(s.Loop(ctx, l.Name))
 		want := admin.Loop{
-			Name: l.Name, Every: 120, Next: first.Add(l.Every), Round: first, Parts: 1, PartsFinished: 1, Done: 1, Keys: 1,
+			Name: l.Name, State: admin.LoopIdle, Every: 120, Next: first.Add(l.Every), Round: first, Parts: 1, PartsFinished: 1, Done: 1, Keys: 1,
 			Finished: first, FinishedAt: got.FinishedAt, Took: got.Took,
 		}
 		if diff := cmp.Diff([]admin.Loop{want, want}, append(must(s.Loops(ctx)), got.Loop)); diff != "" {
@@ -157,7 +157,7 @@ func TestClient_ScheduledLoop(t *testing.T) {
 		s.press("loop?name=invoices", "skip-loop-rounds")
 		check(s.SkipLoopRounds(ctx, l.Name, first.Add(time.Minute)))
 		time.Sleep(time.Second) // The worker follows the schedule during the pause, and computes the next due time.
-		if got := must(s.Loop(ctx, l.Name)); got.InRound() || !got.Next.Equal(first.Add(2*time.Minute)) || !got.Skipped.IsZero() {
+		if got := must(s.Loop(ctx, l.Name)); got.InRound() || !got.Next.Equal(first.Add(2*time.Minute)) || !got.Skipped.Equal(first.Add(time.Minute)) {
 			t.Errorf("got %+v, want a loop that has skipped two rounds", got)
 		}
 		s.press("loop?name=invoices", "resume-loop")
@@ -168,7 +168,7 @@ func TestClient_ScheduledLoop(t *testing.T) {
 		mailDown.Store(true)
 		time.Sleep(45 * time.Second)
 		s.want("GET ui/loop?name=invoices", "", 200, "no &lt;mail&gt; server")
-		s.wantOverview([]string{" running</span>"}, []string{">finished<"})
+		s.wantOverview([]string{">failing<"}, []string{">idle<", " running</span>"})
 
 		stop()
 		time.Sleep(3 * time.Minute)

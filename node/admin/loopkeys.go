@@ -45,7 +45,7 @@ type LoopFailure struct {
 
 // A LoopKeyQuery selects a page of a loop's keys.
 type LoopKeyQuery struct {
-	Search string // only the keys that contain this text, in any case
+	Search string // only the keys that contain this text, or whose latest error does; case and surrounding spaces do not count
 	All    bool   // also the keys that owe rounds and are not failing
 	Cursor string // Next of the previous page; empty for the first page
 	Limit  int    // keys in a page, at most 1,000; zero means 100
@@ -101,14 +101,14 @@ func (c *call) loopKeys() (Page[loopKey], error) {
 // pageOfLoopKeys finds the keys in the stored entries, and asks their holders for the present state. Only the first step
 // can be expensive, so only its result is reused.
 func (c *call) pageOfLoopKeys(name string) (Page[loopKey], error) {
-	q := keyScan{loop: name, search: c.query.Get("search"), all: c.flag("all"), after: c.cursor(), limit: c.limit()}
+	q := keyScan{loop: name, search: loops.TrimKey(c.query.Get("search")), all: c.flag("all"), after: c.cursor(), limit: c.limit()}
 	if c.err != nil {
 		return Page[loopKey]{}, c.err
 	}
 	page, err := c.keyScans.of(q).get(c.ctx(), func(ctx context.Context) (Page[loopKey], error) {
 		lasting := *c
 		lasting.r = c.r.WithContext(ctx)
-		return q.listing().page(&lasting)
+		return q.listing(c.node).page(&lasting)
 	})
 	stored := page.Items
 	var keys []string
@@ -154,14 +154,19 @@ type keyScan struct {
 	limit        int
 }
 
-func (q keyScan) listing() listing[loops.StoredDebtor, loopKey] {
+func (q keyScan) listing(n *node.Node) listing[loops.StoredDebtor, loopKey] {
 	search := bytes.ToLower([]byte(q.search))
+	contains := func(text []byte) bool { return bytes.Contains(bytes.ToLower(text), search) }
 	return listing[loops.StoredDebtor, loopKey]{
 		read: func(ctx context.Context, s *node.Shard, after string) iter.Seq2[loops.StoredDebtor, error] {
-			return loops.Debtors(ctx, s, q.loop, after)
+			stored := loops.Debtors(ctx, s, q.loop, after)
+			if q.search == "" { // The holders are asked only for the keys of the page.
+				return stored
+			}
+			return loops.WithLatestErrors(ctx, n, q.loop, stored)
 		},
 		convert: func(shard int, d loops.StoredDebtor) (loopKey, bool) {
-			matches := (q.all || d.Failing) && bytes.Contains(bytes.ToLower(d.Key), search)
+			matches := (q.all || d.Failing) && (contains(d.Key) || contains(d.Error))
 			return loopKey{failureOf(d.Debtor), position{shard, d.Name}}, matches
 		},
 	}

@@ -152,16 +152,20 @@ func TestLoopKeys_Actions(t *testing.T) {
 			search := fmt.Sprint("#", i)
 			after := s.confirm(s.keyPage(search), "retry-loop-key")
 			time.Sleep(10 * time.Millisecond)
-			s.want(after, "", 200, "has not succeeded, and is retried at")
+			s.want(after, "", 200, "has not succeeded for the round of")
 			b.set(key, nil)
-			action, wantCalls := "retry-loop-key", 1
+			action, wantCalls, wantResult := "retry-loop-key", 1, "has run for 1 round"
+			if len(key) > len(long) { // The link has only the beginning of the key, which no holder knows.
+				wantResult = "owes no round"
+			}
 			if i%2 == 1 {
 				action = "drop-loop-debts"
 				wantCalls = 0
+				wantResult = "will not run for the rounds"
 			}
 			after = s.confirm(s.keyPage(search), action)
 			time.Sleep(1500 * time.Millisecond)
-			page := s.want(after, "", 200, "owes no round any longer").body
+			page := s.want(after, "", 200, wantResult).body
 			left := must(s.LoopKeys(ctx, "invoices", admin.LoopKeyQuery{})).Items
 			if calls := b.set(key, nil); calls != wantCalls || len(left) != len(keys)-1-i || !strings.Contains(page, "No such key is failing") {
 				t.Errorf("%s for key %d: got %d calls and %d other keys, want %d calls and an empty search", action, i, calls, len(left), wantCalls)
@@ -172,7 +176,7 @@ func TestLoopKeys_Actions(t *testing.T) {
 		redo := "redo-loop-keys?name=invoices&round=" + first.Format(time.RFC3339) + "&key=" + url.QueryEscape(keys[1])
 		after := s.confirm(`href="`+redo+`"`, "redo-loop-keys")
 		time.Sleep(2 * time.Second)
-		s.want(after, "", 200, "owes no round any longer")
+		s.want(after, "", 200, "has run for 1 round")
 		if calls := b.set(keys[1], nil); calls != 1 {
 			t.Errorf("got %d calls after a redo, want 1", calls)
 		}

@@ -42,6 +42,7 @@ func TestStatus_Loops(t *testing.T) {
 		}
 		want := admin.Loop{Name: l.Name, Every: 24 * 3600, Round: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)}
 		want.Next = want.Round.Add(l.Every)
+		want.State = admin.LoopRunning
 		want.Parts = 1
 		want.Done = 1
 		want.Owing = 1
@@ -50,6 +51,7 @@ func TestStatus_Loops(t *testing.T) {
 		wantLoop(want, "round of 2000-01-01 00:00:00 running")
 		time.Sleep(30 * time.Second)
 		want.Finished = want.Round
+		want.State = admin.LoopIdle
 		want.PartsFinished = 1
 		want.Failing = 1
 		wantLoop(want, "1 key failing")

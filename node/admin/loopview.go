@@ -34,23 +34,20 @@ func (c *call) loopKeysView() (loopView, error) {
 		c.query.Set("name", name)
 		c.query.Del("escaped_name")
 	}
-	d, err := c.inspectLoop(c.required("name"))
+	l, err := c.loopWithoutKeys()
 	if err != nil {
 		return loopView{}, err
 	}
-	page, err := c.pageOfLoopKeys(d.Name)
-	return loopView{LoopDetail: c.describeDetail(d), KeyPage: page}, err
+	page, err := c.pageOfLoopKeys(l.Name)
+	return loopView{LoopDetail: l, KeyPage: page}, err
 }
 
 // IsDue reports whether a scheduled round has become due, and is not complete.
 func (v loopView) IsDue() bool { return v.Scheduled && !v.Next.IsZero() && v.Next.Before(time.Now()) }
 
-// IsStopped reports whether no call begins.
-func (v loopView) IsStopped() bool { return v.Paused || v.Held || v.Unattended }
-
 // MaySkip reports whether the page offers to skip rounds. It does not while a round runs as planned.
 func (v loopView) MaySkip() bool {
-	isBehind := v.Late > 0 || v.Error != "" || v.ListingsFailing > 0
+	isBehind := v.Late > 0 || slices.Contains([]LoopState{LoopListingFails, LoopFailing, LoopAwaitingKeys}, v.State)
 	// Further rounds may have become due since an earlier skip.
 	mayOweRounds := v.IsDue() || v.Waiting > 0 || v.MoreWaiting
 	return mayOweRounds && (v.IsStopped() || isBehind)
@@ -71,8 +68,8 @@ func (v loopView) RedoRounds() (rounds []time.Time) {
 	if !v.Scheduled || Printable(v.Name) != v.Name { // A field of the form could not hold the name.
 		return nil
 	}
-	if v.InRound() {
-		rounds = append(rounds, v.Round)
+	for _, round := range slices.Backward(v.Unfinished[:len(v.Unfinished)-v.Waiting]) {
+		rounds = append(rounds, round)
 	}
 	for _, r := range v.LatestRounds() {
 		rounds = append(rounds, r.Due)

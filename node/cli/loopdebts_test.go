@@ -44,12 +44,19 @@ func startSignalLoop() {
 // wantOutput runs a command against a node, and checks a part of its output or its error.
 func wantOutput(t *testing.T, n *node.Node, want string, args ...string) {
 	t.Helper()
+	wantQuestion(t, n, want, append(args, "--yes")...)
+}
+
+// wantQuestion is like wantOutput, but confirms nothing.
+func wantQuestion(t *testing.T, n *node.Node, want string, args ...string) {
+	t.Helper()
 	allowAll := func(*http.Request) (admin.Access, error) {
 		return admin.Access{Permissions: admin.AllPermissions()}, nil
 	}
 	cmd := New(&Options{URL: "http://localhost", HTTP: &http.Client{Transport: inProcess{admin.Handler(n, &admin.Options{Authorize: allowAll})}}})
 	var out strings.Builder
-	cmd.SetArgs(append(args, "--yes"))
+	cmd.SetArgs(args)
+	cmd.SetIn(strings.NewReader(""))
 	cmd.SetOut(&out)
 	cmd.SetErr(&out)
 	if err := cmd.ExecuteContext(t.Context()); err != nil {

@@ -87,12 +87,14 @@ func pageOf[T any]() admin.Page[T] { return admin.Page[T]{Items: []T{filled[T]()
 
 // No text from the cluster can control the terminal or forge a line, in tables, JSON or errors.
 func TestOutput_HostileText(t *testing.T) {
+	loop := filled[admin.LoopDetail]()
+	loop.Scheduled = true
 	s := answering(t, map[string]any{
 		"status": filled[admin.Status](), "members": pageOf[admin.Member](), "shards": pageOf[admin.Shard](),
 		"plan": pageOf[admin.Move](), "events": pageOf[admin.Event](), "locks": pageOf[admin.Lock](),
 		"lock-summary": filled[admin.LockSummary](), "jobs": pageOf[admin.Job](), "schedules": filled[admin.Schedules](),
 		"schedule-runs": pageOf[admin.ScheduleRun](), "unhealthy-instances": filled[admin.UnhealthyInstances](),
-		"loops": pageOf[admin.Loop](), "loop": filled[admin.LoopDetail](), "loop-keys": pageOf[admin.LoopFailure](),
+		"loops": pageOf[admin.Loop](), "loop": loop, "loop-key-result": filled[admin.LoopKeyResult](), "loop-keys": pageOf[admin.LoopFailure](),
 		"pools": filled[admin.Pools](), "partitions": pageOf[admin.Partition](),
 		"entity-kinds": pageOf[admin.EntityKind](), "entity-messages": pageOf[admin.EntityMessage](), "entity": filled[admin.Entity](),
 		"services": pageOf[admin.Service](), "records": pageOf[admin.Record](), "election": filled[admin.Election](),
@@ -102,7 +104,7 @@ func TestOutput_HostileText(t *testing.T) {
 		"status", "members", "shards", "plan", "events", "locks list", "locks summary", "jobs list", "cron list",
 		"pools list", "pools show @", "pools partitions x", "entities list", "entities messages", "entities messages x @", "entities show x @", "cron history x", "services --unhealthy",
 		"loops list", "loops show x", "loops pause x", "loops delete @", "loops skip @ 2027-01-04T02:00:00Z",
-		"loops failing x", "loops retry @ @", "loops redo @ 2027-01-04T02:00:00Z @", "loops drop @ 2027-01-04T02:00:00Z @",
+		"loops finish @ 2027-01-04T02:00:00Z", "loops failing x", "loops retry @ @", "loops redo @ 2027-01-04T02:00:00Z @", "loops drop @ 2027-01-04T02:00:00Z @",
 		"services", "list --values", "leader @", "locks release @ 1", "jobs forget @", "cron pause x", "delete @", "drain @",
 	} {
 		for _, format := range []string{"--json=false", "--json"} {

@@ -66,12 +66,12 @@ func TestDashboard_Loop(t *testing.T) {
 	b.awaitText("This cannot be undone.")
 	b.screenshot("loop-drop")
 	b.press("#confirm")
-	b.awaitText(`The key "customer/<i>7" owes no round`)
+	b.awaitText(`The key "customer/<i>7" will not run for the rounds`)
 
 	b.press("h1 a")
 	b.enter("#redo-key", "a <b>guest")
 	b.press("#confirm")
-	b.awaitText(`The key "a <b>guest" owes no round any longer.`)
+	b.awaitText(`The key "a <b>guest" has run for 1 round`)
 	if got := guestCalls.Load(); got != 1 {
 		t.Errorf("got %d calls for a key that was run again, want 1", got)
 	}

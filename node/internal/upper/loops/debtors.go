@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
@@ -18,8 +19,14 @@ import (
 // A debtor is a key that owes rounds. The entries say which keys are debtors. A retry rewrites no entry, so only the
 // holder of the key knows its latest error and its next attempt.
 
-// maxNamedRounds is the most rounds in Debtor.Rounds.
-const maxNamedRounds = 10
+const (
+	// maxNamedRounds is the most rounds in Debtor.Rounds.
+	maxNamedRounds = 10
+	// WithLatestErrors asks for answers of about inquirySize bytes, well below the limit of node.Node.Ask. A Debtor has about
+	// debtorSize bytes beside its key.
+	inquirySize = 1 << 20
+	debtorSize  = 400
+)
 
 var errOwesNothing = fmt.Errorf("%w: the key owes no round", node.ErrNotFound)
 
@@ -33,6 +40,19 @@ func AddDebt(d *looppb.Debtor, round int64) {
 	if len(d.Rounds) < maxNamedRounds {
 		d.Rounds = append(d.Rounds, round)
 	}
+}
+
+// TrimKey removes the spaces and invisible characters that a copy and paste leaves around a key.
+func TrimKey(key string) string {
+	return strings.TrimFunc(key, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
+}
+
+// WarnOfSpaces returns a warning if an operator has probably pasted a key with its surroundings, or "".
+func WarnOfSpaces(key string) string {
+	if TrimKey(key) == key {
+		return ""
+	}
+	return fmt.Sprintf("The key %.80q begins or ends with a space or an invisible character, so it is not the key %.80q.", key, TrimKey(key))
 }
 
 // A StoredDebtor sums up the entries of a key.
@@ -72,6 +92,43 @@ func Debtors(ctx context.Context, s *node.Shard, loop, after string) iter.Seq2[S
 		if d.Debtor != nil {
 			yield(d, nil)
 		}
+	}
+}
+
+// WithLatestErrors gives stored debtors the errors that their holders know. An entry has only the key's first error.
+func WithLatestErrors(ctx context.Context, n *node.Node, loop string, stored iter.Seq2[StoredDebtor, error]) iter.Seq2[StoredDebtor, error] {
+	return func(yield func(StoredDebtor, error) bool) {
+		var batch []StoredDebtor
+		q := &looppb.Inquiry{}
+		size := 0
+		flush := func() bool {
+			held := inquire(ctx, n, loop, q)
+			for _, d := range batch {
+				if latest := held[string(d.Key)].GetError(); len(latest) > 0 {
+					d.Error = latest
+				}
+				if !yield(d, nil) {
+					return false
+				}
+			}
+			batch = nil
+			q.Keys = nil
+			size = 0
+			return true
+		}
+		for d, err := range stored {
+			if err != nil {
+				yield(d, err)
+				return
+			}
+			batch = append(batch, d)
+			q.Keys = append(q.Keys, d.Key)
+			size += len(d.Key) + debtorSize
+			if size >= inquirySize && !flush() {
+				return
+			}
+		}
+		flush()
 	}
 }
 

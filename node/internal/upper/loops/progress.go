@@ -80,7 +80,9 @@ type Detail struct {
 	// Waiting counts the rounds of a schedule that are due and have not begun. MoreWaiting means that there may be more.
 	Waiting     int
 	MoreWaiting bool
-	Requests    int // in the inbox
+	// Unfinished has the due times that a skip would give up, oldest first. It ends with the waiting rounds.
+	Unfinished []time.Time
+	Requests   int // in the inbox
 }
 
 // Inspect is like Get.
@@ -96,7 +98,16 @@ func Inspect(ctx context.Context, n *node.Node, name string) (d Detail, _ error)
 			return nil
 		}
 		d.Rounds = v.control.History
-		d.Waiting, d.MoreWaiting = v.waiting(d.Round, time.Now())
+		waiting, mayBeMore := v.waiting(d.Round, time.Now())
+		d.Waiting = len(waiting)
+		d.MoreWaiting = mayBeMore
+		if !d.Next.IsZero() && d.Next.Equal(d.Finished) { // Only that round's Finished is left.
+			d.Unfinished = []time.Time{d.Next}
+		}
+		for _, round := range Requested(v.control) {
+			d.Unfinished = append(d.Unfinished, Time(round))
+		}
+		d.Unfinished = append(d.Unfinished, waiting...)
 		inbox, err := ControlShard(n, name).List(ctx, Inbox(name), &node.ListOptions{Limit: 1, KeysOnly: true, Count: true})
 		if err == nil {
 			d.Requests = inbox.Count
@@ -135,28 +146,30 @@ func (all Parts) passes() (sums []*looppb.Round) {
 	return sums
 }
 
-// waiting counts the due times up to now that follow the latest round that has begun, and that nobody has skipped.
-func (v *view) waiting(begun, now time.Time) (count int, mayBeMore bool) {
+// waiting returns the due times up to now that follow the latest round that has begun, and that nobody has skipped.
+func (v *view) waiting(begun, now time.Time) (rounds []time.Time, mayBeMore bool) {
 	next := v.schedule.Next
 	if next.IsZero() || next.After(now) {
-		return 0, false
+		return nil, false
 	}
 	after := slices.MaxFunc([]time.Time{next.Add(-time.Nanosecond), begun, Time(v.control.Closed)}, time.Time.Compare)
 	isWaiting := func(due time.Time) bool { return due.After(after) && !due.After(now) }
 	schedule := parseSchedule(v.schedule.Schedule)
 	if schedule == nil { // Only two due times of the user's own kind of schedule are stored.
-		if isWaiting(next) || isWaiting(Time(v.control.Following)) {
-			count = 1
+		for _, due := range []time.Time{next, Time(v.control.Following)} {
+			if isWaiting(due) {
+				return []time.Time{due}, true
+			}
 		}
-		return count, true
+		return nil, true
 	}
 	for due := schedule.Next(after); isWaiting(due); due = schedule.Next(due) {
-		if count == maxWaiting {
-			return count, true
+		if len(rounds) == maxWaiting {
+			return rounds, true
 		}
-		count++
+		rounds = append(rounds, due.UTC())
 	}
-	return count, false
+	return rounds, false
 }
 
 // parseSchedule returns the schedule of package cron that has a description, or nil. Rounds pile up while no process runs

@@ -33,8 +33,8 @@ func TestView_Waiting(t *testing.T) {
 		if !test.closed.IsZero() {
 			v.control.Closed = test.closed.UnixNano()
 		}
-		if got, gotMore := v.waiting(test.begun, night(10).Add(time.Hour)); got != test.want || gotMore != test.wantMore {
-			t.Errorf("%s: got %d, %t, want %d, %t", title, got, gotMore, test.want, test.wantMore)
+		if got, gotMore := v.waiting(test.begun, night(10).Add(time.Hour)); len(got) != test.want || gotMore != test.wantMore {
+			t.Errorf("%s: got %d, %t, want %d, %t", title, len(got), gotMore, test.want, test.wantMore)
 		}
 	}
 }
