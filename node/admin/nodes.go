@@ -24,8 +24,7 @@ const (
 	maxDrainWait     = time.Hour
 )
 
-// continueDrainHeader says that a request repeats an earlier one, and must not begin a drain. Release 0.11.0 would
-// refuse a new parameter.
+// continueDrainHeader says that a request repeats an earlier one, and must not begin a drain.
 const continueDrainHeader = "Oarlock-Continue-Drain"
 
 // Drain is the progress of a node's drain.

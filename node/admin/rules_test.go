@@ -11,15 +11,14 @@ import (
 func TestReadinessOf(t *testing.T) {
 	const rollBack = ". If this lasts, read the log of b, and restart only that node with the previous release or a fix"
 	for name, tt := range map[string]struct {
-		stages                     [3]startupStage
-		wantReason                 string
-		wantUnready, wantUnchecked []string
+		stages      [3]startupStage
+		wantReason  string
+		wantUnready []string
 	}{
-		"AllReady":   {stages: [3]startupStage{stageReady, stageReady, stageReady}},
-		"OldRelease": {stages: [3]startupStage{stageReady, stageUnchecked, stageReady}, wantUnchecked: []string{"b"}},
+		"AllReady": {stages: [3]startupStage{stageReady, stageReady, stageReady}},
 		"BrokenRelease": {
-			stages:     [3]startupStage{stageUnchecked, stageAwaitingWork, stageReady},
-			wantReason: "node b is not ready: why" + rollBack, wantUnready: []string{"b"}, wantUnchecked: []string{"a"},
+			stages:     [3]startupStage{stageReady, stageAwaitingWork, stageReady},
+			wantReason: "node b is not ready: why" + rollBack, wantUnready: []string{"b"},
 		},
 		"SilentComesFirst": {
 			stages:     [3]startupStage{stageAwaitingWork, stageCatchingUp, stageSilent},
@@ -31,8 +30,7 @@ func TestReadinessOf(t *testing.T) {
 			nodes = append(nodes, nodeReadiness{id, id, tt.stages[i], "why"})
 		}
 		got := readinessOf(nodes)
-		hasNodes := slices.Equal(got.Unready, tt.wantUnready) && slices.Equal(got.Unchecked, tt.wantUnchecked)
-		if !hasNodes || got.Reason != tt.wantReason || got.Started != (tt.wantReason == "") {
+		if !slices.Equal(got.Unready, tt.wantUnready) || got.Reason != tt.wantReason || got.Started != (tt.wantReason == "") {
 			t.Errorf("%s: got %+v, want %+v", name, got, tt)
 		}
 	}

@@ -3,8 +3,7 @@ package bridge
 import "time"
 
 const (
-	// StartupTopic is the topic of Node.Ask under which a node answers with a Startup, as JSON. Release 0.11.0
-	// does not answer it.
+	// StartupTopic is the topic of Node.Ask under which a node answers with a Startup, as JSON.
 	StartupTopic = "oarlock/startup"
 	// StartupPatience is how long a node checks itself before it answers that it is still catching up.
 	StartupPatience = time.Second

@@ -39,6 +39,9 @@ func TestMixed_RestartAdvice(t *testing.T) {
 		}
 	}
 	awaitAdvice("One node may be restarted now", true)
+	if r, err := getFrom[admin.Readiness](c, upgraded, "readiness"); !r.AllNodes {
+		t.Errorf("got %+v, %v, want the field that the release's commands need", r, err)
+	}
 
 	sets := []string{tenants.PerKey}
 	runTasks(c, upgraded, sets)

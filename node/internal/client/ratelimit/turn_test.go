@@ -21,13 +21,3 @@ func TestTurn_SlowClock(t *testing.T) {
 		}
 	}
 }
-
-// If an owner refuses tokens that are near enough to be reserved, the node sleeps until they are due.
-func TestTurn_RefusedReservation(t *testing.T) {
-	for _, due := range []time.Duration{time.Millisecond, minLead, maxAhead} {
-		waiting := turn{began: time.Now(), ahead: maxAhead}
-		if got := waiting.untilRequest(due, gcra.Rate{Count: 2, Per: time.Second}); got != due {
-			t.Errorf("got a pause of %v, want %v", got, due)
-		}
-	}
-}
