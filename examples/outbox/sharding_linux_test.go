@@ -51,7 +51,7 @@ func main() {
 
 const (
 	samplesHeader = `package main
-import ("context"; "errors"; "log/slog"; "net/http"; "os"; "strconv"; "sync/atomic"; "time"; "github.com/jackc/pgx/v5"; "github.com/jackc/pgx/v5/pgxpool")
+import ("context"; "errors"; "log/slog"; "net/http"; "os"; "slices"; "strconv"; "sync/atomic"; "time"; "github.com/jackc/pgx/v5"; "github.com/jackc/pgx/v5/pgxpool")
 import ("github.com/oarlock/oarlock/node"; "github.com/oarlock/oarlock/node/cron")
 import ("github.com/oarlock/oarlock/node/limit"; "github.com/oarlock/oarlock/node/sweep")
 `
@@ -61,8 +61,8 @@ import ("os"; "testing"; "testing/synctest"; "time"; "github.com/jackc/pgx/v5/pg
 )
 
 // shardingSamples returns all Go code of the guide to sharding, as a source file and a test file. The variables
-// QUOTA and BATCHES of the environment switch on the statements that the guide adds to runInvoices. NIGHT
-// replaces its schedule with an interval.
+// QUOTA, BATCHES and OVERWRITE of the environment switch on the statements that the guide adds to runInvoices.
+// NIGHT replaces its schedule with an interval.
 func shardingSamples(t *testing.T) (source, test string) {
 	added := `if night, err := time.ParseDuration(os.Getenv("NIGHT")); err == nil { invoices.Schedule = cron.Every(night) };`
 	for _, code := range eachBlock(readGuide(t, "sharding.md"), "go") {
@@ -73,6 +73,8 @@ func shardingSamples(t *testing.T) (source, test string) {
 			added += `if os.Getenv("QUOTA") != "" {` + code + "}\n"
 		case strings.HasPrefix(code, "invoices.DoBatch ="):
 			added += `if os.Getenv("BATCHES") != "" { invoices.Do = nil;` + code + "}\n"
+		case strings.HasPrefix(code, "invoices.Do ="):
+			added += `if os.Getenv("OVERWRITE") != "" {` + code + "}\n"
 		default:
 			source += code
 		}
@@ -113,7 +115,7 @@ func TestGuide_ShardingInVirtualTime(t *testing.T) {
 
 	db := newDatabase(t) // The code must compile even if this skips the test.
 	// The simple protocol, which is common behind PgBouncer, sends the arguments without their types.
-	for mode, tests := range map[string]string{"cache_statement": ".", "simple_protocol": "TestInvoices|TestTokenColumn|TestShardColumn"} {
+	for mode, tests := range map[string]string{"cache_statement": ".", "simple_protocol": "TestInvoices|TestTokenColumn|TestShardColumn|TestFewerShards"} {
 		_, err = db.pool.Exec(t.Context(), "DROP TABLE IF EXISTS customers, invoices;"+shardingTables(t))
 		must(t, err)
 		cmd := exec.Command(filepath.Join(dir, "test"), "-test.v", "-test.timeout=8m", "-test.run="+tests)
@@ -139,7 +141,7 @@ func TestGuide_Sharding(t *testing.T) {
 	// A round of a minute could begin again at any moment. A round of ten years does not.
 	code = replace(t, code, "Every: time.Minute", "Every: 87600 * time.Hour")
 	const paged = `billing.Keys = nil
-		billing.Page = func(ctx context.Context, p sweep.Part, after string) ([]string, error) { return pageCustomers(ctx, db, p, after) }
+		billing.Page = func(ctx context.Context, p sweep.Part, after string) ([]string, error) { return pageCustomers(ctx, n, db, p, after) }
 		return billing.Run`
 	program := buildGuide(t, billingMain, replace(t, code, "return billing.Run", paged))
 	_, err := db.pool.Exec(t.Context(), blocks(page, "sql")+`
@@ -163,20 +165,28 @@ func TestGuide_Sharding(t *testing.T) {
 
 	_, err = db.pool.Exec(t.Context(), "INSERT INTO customers (name, shard) SELECT i::text, i % 16 + 1 FROM generate_series(1, 20000) i; ANALYZE")
 	must(t, err)
-	db.wantIndex(regexp.MustCompile(`SELECT name FROM customers WHERE [^"]*`).FindString(page), "customers_shard_name_idx")
+	db.wantIndex(pageQuery(t), 16, "customers_shard_name_idx", "customers_pkey")
 }
 
-// wantIndex checks that a query for a page uses an index.
-func (d *database) wantIndex(query, index string) {
+// pageQuery returns the query of the guide's pageCustomers.
+func pageQuery(t *testing.T) string {
+	return regexp.MustCompile("\\(SELECT name FROM customers [^`]*").FindString(readGuide(t, "sharding.md"))
+}
+
+// wantIndex checks that the query for a page reads the table only through an index, in the first and the last shard.
+func (d *database) wantIndex(query string, shards int, index, otherIndex string) {
 	d.t.Helper()
-	var plan any
-	must(d.t, d.pool.QueryRow(d.t.Context(), "EXPLAIN (FORMAT JSON) "+query, "", 3).Scan(&plan))
-	if !strings.Contains(fmt.Sprint(plan), index) {
-		d.t.Errorf("%s: got the plan %v, want the index %s", query, plan, index)
+	for _, shard := range []int{1, shards} {
+		var plan any
+		must(d.t, d.pool.QueryRow(d.t.Context(), "EXPLAIN (FORMAT JSON) "+query, "", shard, shards).Scan(&plan))
+		got := fmt.Sprint(plan)
+		if !strings.Contains(got, index) || strings.Contains(got, otherIndex) || strings.Contains(got, "Seq Scan") {
+			d.t.Errorf("%s in shard %d: got the plan %s, want only the index %s", query, shard, got, index)
+		}
 	}
 }
 
-// The guide's queries for integers and UUIDs list each row once, with and without a shard column. The rows include
+// The guide's conditions for integers and UUIDs list each row once, with and without a shard column. The rows include
 // zero and the extremes of each type.
 func TestGuide_ShardingQueries(t *testing.T) {
 	t.Parallel()
@@ -193,25 +203,25 @@ func TestGuide_ShardingQueries(t *testing.T) {
 	must(t, err)
 	defer n.Close()
 
-	for _, table := range []string{"accounts", "devices"} {
+	for table, idType := range map[string]string{"accounts": "bigint", "devices": "uuid"} {
 		all, err := listKeys(ctx, db, "SELECT id FROM "+table)
 		must(t, err)
 		for _, key := range all {
 			_, err = db.Exec(ctx, "UPDATE "+table+" SET shard = $2 WHERE id::text = $1", key, node.ShardOf(key, shards))
 			must(t, err)
 		}
-		query := regexp.MustCompile("SELECT id FROM " + table + " .*").FindString(readGuide(t, "sharding.md"))
-		short := strings.Replace(query, "LIMIT 1000", "LIMIT 5", 1)
+		condition := regexp.MustCompile("id >= .*::" + idType + ".*").FindString(readGuide(t, "sharding.md"))
+		short := strings.NewReplacer("name > $1", condition, "name", "id", "customers", table, "LIMIT 1000", "LIMIT 5").Replace(pageQuery(t))
 		wantEachKeyOnce(t, n, table+"-selected", all, func(ctx context.Context, p sweep.Part, after string) ([]string, error) {
-			return listKeys(ctx, db, short, after, p.Index())
+			return listKeys(ctx, db, short, after, p.Index(), shards)
 		})
 		wantEachKeyOnce(t, n, table+"-filtered", all, func(ctx context.Context, p sweep.Part, after string) ([]string, error) {
-			keys, err := listKeys(ctx, db, strings.Replace(short, "AND shard = $2", "", 1), after)
+			keys, err := listKeys(ctx, db, "SELECT id FROM "+table+" WHERE "+condition+" ORDER BY id LIMIT 5", after)
 			return slices.DeleteFunc(keys, func(key string) bool { return !p.Contains(key) }), err
 		})
 		_, err = db.Exec(ctx, "CREATE INDEX by_shard_"+table+" ON "+table+" (shard, id); ANALYZE")
 		must(t, err)
-		server.wantIndex(short, "by_shard_"+table)
+		server.wantIndex(short, shards, "by_shard_"+table, table+"_pkey")
 	}
 }
 

@@ -62,6 +62,9 @@ backup. If FILE is -, the JSON is printed.`,
 	})
 }
 
+const fewerShards = "The number of shards falls from %v to %v. If your database has a shard column, refill it from n.Shard(key).ID(), " +
+	"or let the last shard also list the numbers above %v. No owner asks for those numbers."
+
 func (a *app) importCommand() *cobra.Command {
 	var patterns []string
 	cmd := a.remote(&cobra.Command{
@@ -96,6 +99,10 @@ few shards to verify it.`,
 			return err
 		}
 		r.log.keyRules(rules, x.Shards)
+		// The status serves only for this advice. If the cluster is out of reach, the first write reports that.
+		if status, err := ask(r, r.client.Status); err == nil && 0 < status.Shards && status.Shards < x.Shards {
+			r.log.line(fewerShards, x.Shards, status.Shards, status.Shards)
+		}
 		if err := r.confirm("%v and %v are written. The service's own work must be stopped until this ends.",
 			count(len(x.Records), "record"), count(len(x.Jobs), "completed job")); err != nil {
 			return err

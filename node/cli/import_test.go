@@ -51,6 +51,21 @@ func TestImport_Patterns(t *testing.T) {
 	}
 }
 
+// An import mentions shard columns before it writes, if some of their numbers no longer exist.
+func TestImport_FewerShards(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "data.json")
+	os.WriteFile(path, []byte(`{"oarlock_export":1,"shards":16}`), 0o600)
+	for shards, want := range map[int]bool{4: true, 15: true, 16: false, 32: false} {
+		s := answering(t, map[string]any{"status": admin.Status{Shards: shards}})
+		s.Start()
+		out, code := execute(t, s.URL, "import", path, "--yes")
+		advice := fmt.Sprintf("falls from 16 to %d. If your database has a shard column", shards)
+		if code != ExitOK || strings.Contains(out, advice) != want {
+			t.Errorf("%d shards: got exit code %d, want 0 and the advice: %v, in:\n%s", shards, code, want, out)
+		}
+	}
+}
+
 // Other tools rewrite the dates of an export, and people type them in several ways.
 func TestDates(t *testing.T) {
 	s := answering(t, map[string]any{"complete-job": struct{}{}})

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oarlock/oarlock/node"
@@ -191,18 +192,52 @@ func TestShardColumn(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		l := sweep.Loop{Name: "paged", Every: time.Hour}
-		l.Page = func(ctx context.Context, p sweep.Part, after string) ([]string, error) {
-			return pageCustomers(ctx, s.db, p, after)
-		}
-		l.Do = func(ctx context.Context, _ sweep.Part, name string) error {
-			_, err := s.db.Exec(ctx, "UPDATE customers SET billed = 1 WHERE name = $1", name)
-			return err
-		}
-		for _, n := range s.Nodes() {
-			go l.Run(t.Context(), n)
-		}
+		s.startPaged(sweep.Loop{Name: "paged", Every: time.Hour})
 		s.awaitCount(customers, "customers WHERE billed = 1")
+	})
+}
+
+// startPaged runs a loop with the guide's Page, which sets the column billed to 1.
+func (s *service) startPaged(l sweep.Loop) {
+	l.Do = func(ctx context.Context, _ sweep.Part, name string) error {
+		_, err := s.db.Exec(ctx, "UPDATE customers SET billed = 1 WHERE name = $1", name)
+		return err
+	}
+	for _, n := range s.Nodes() {
+		l.Page = func(ctx context.Context, p sweep.Part, after string) ([]string, error) {
+			return pageCustomers(ctx, n, s.db, p, after)
+		}
+		go l.Run(s.t.Context(), n)
+	}
+}
+
+// A shard column from a cluster of 16 shards leaves no customer out in a cluster of 4. The last shard has several pages.
+func TestFewerShards(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const customers, formerShards = 1500, 16
+		s := newService(t, 0)
+		s.exec(os.Getenv("ADD_SHARD"))
+		defer s.exec("ALTER TABLE customers DROP shard")
+		var names []string
+		var shards []int
+		for i := range customers {
+			names = append(names, fmt.Sprint("customer-", i))
+			shards = append(shards, node.ShardOf(names[i], formerShards))
+		}
+		s.exec("INSERT INTO customers (name, shard) SELECT unnest($1::text[]), unnest($2::int[])", names, shards)
+
+		var finished atomic.Bool
+		l := sweep.Loop{Name: "paged", Schedule: cron.Daily(0, 1, time.UTC)}
+		l.Finished = func(context.Context, sweep.Status) error {
+			finished.Store(true)
+			return nil
+		}
+		s.startPaged(l)
+		time.Sleep(time.Minute)
+		s.Await("the end of the round", finished.Load)
+		if got := s.count("customers WHERE billed = 1"); got != customers {
+			t.Errorf("got %d billed customers at the end of the round, want %d", got, customers)
+		}
 	})
 }
 
@@ -284,6 +319,7 @@ func alone(ctx context.Context, busy *sync.Map, key string, work func() error) e
 
 // Support gets a new invoice although the holder dies at once. A night that the loop does not know keeps its invoice.
 func TestReissue(t *testing.T) {
+	t.Setenv("OVERWRITE", "1")
 	synctest.Test(t, func(t *testing.T) {
 		night := time.Now().Add(2 * time.Hour)
 		time.Sleep(time.Until(night) - 15*time.Second)
@@ -291,20 +327,69 @@ func TestReissue(t *testing.T) {
 		s.startInvoices()
 		s.awaitCount(10, "invoices")
 		s.exec("UPDATE invoices SET cents = 1; INSERT INTO invoices VALUES ('7', '1999-12-31 02:00Z', 1)")
-		if err := reissue(t.Context(), s.Node(0), s.db, "7", night.AddDate(0, 0, -1)); !errors.Is(err, node.ErrInvalid) {
+		support := s.slowPool()
+		if err := reissue(t.Context(), s.Node(0), support, "7", 200, night.AddDate(0, 0, -1)); !errors.Is(err, node.ErrInvalid) {
 			t.Errorf("got %v for an unknown night, want ErrInvalid", err)
 		}
 		time.Sleep(2 * time.Second) // A crash repeats the latest second of work.
-		if err := reissue(t.Context(), s.Node(0), s.db, "7", night); err != nil {
+		if err := reissue(t.Context(), s.Node(0), support, "7", 250, night); err != nil {
 			t.Fatal(err)
 		}
 		s.Kill(s.AwaitOwner(s.Node(0).Shard("7").ID()))
-		s.awaitCount(1, "invoices WHERE cents = 100 AND customer = '7'")
+		s.awaitCount(1, "invoices WHERE cents = 250 AND customer = '7'")
 		if got := s.count("invoices WHERE cents = 1"); got != 10 {
 			t.Errorf("got %d old invoices, want 10", got)
 		}
 	})
 }
+
+// A slow commit costs no invoice, even if Do first looks for the invoice and then does nothing.
+func TestReissue_DoLooksFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		night := time.Now().Add(time.Minute)
+		s := newService(t, 0)
+		var calls atomic.Int32
+		l := nightly("invoices", func(ctx context.Context, key string) error {
+			defer calls.Add(1)
+			_, err := s.db.Exec(ctx, `INSERT INTO invoices SELECT $1::text, $2, 100
+				WHERE NOT EXISTS (SELECT FROM invoices WHERE customer = $1)`, key, night)
+			return err
+		})
+		for _, n := range s.Nodes() {
+			go l.Run(t.Context(), n)
+		}
+		time.Sleep(time.Until(night))
+		s.awaitCount(60, "invoices")
+		if err := reissue(t.Context(), s.Node(0), s.slowPool(), "7", 250, night); err != nil {
+			t.Fatal(err)
+		}
+		s.Await("the repeated call", func() bool { return calls.Load() > 60 })
+		if got := s.count("invoices"); got != 60 {
+			t.Errorf("got %d invoices, want 60", got)
+		}
+	})
+}
+
+// slowPool returns a pool in which each statement, including a commit, takes 300 ms to reach the database.
+func (s *service) slowPool() *pgxpool.Pool {
+	config := s.db.Config()
+	config.ConnConfig.Tracer = slowTracer{}
+	db, err := pgxpool.NewWithConfig(s.t.Context(), config)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(db.Close)
+	return db
+}
+
+type slowTracer struct{}
+
+func (slowTracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+	time.Sleep(300 * time.Millisecond)
+	return ctx
+}
+
+func (slowTracer) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
 
 // nightly returns a loop for 60 keys whose first round is due a minute after the start of virtual time.
 func nightly(name string, do func(ctx context.Context, key string) error) sweep.Loop {
