@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -51,41 +52,85 @@ func runLoop(n *node.Node, q protocol.Request) error {
 // runScheduledLoop runs the protocol.ScheduledLoop in the request's value. The record with the loop's name has the
 // latest finished round as JSON.
 func runScheduledLoop(n *node.Node, q protocol.Request) error {
-	var spec protocol.ScheduledLoop
-	if err := json.Unmarshal([]byte(q.Value), &spec); err != nil {
+	s := scheduledLoop{node: n, name: q.Key}
+	if err := json.Unmarshal([]byte(q.Value), &s.ScheduledLoop); err != nil {
 		return err
 	}
-	l := sweep.Loop{Name: q.Key, Schedule: spec.Due}
-	l.Page = func(_ context.Context, p sweep.Part, after string) ([]string, error) {
-		return slices.DeleteFunc(slices.Sorted(slices.Values(spec.Keys)), func(key string) bool {
-			rounds, isLimited := spec.ListedIn[key]
-			return key <= after || !p.Contains(key) || isLimited && !slices.ContainsFunc(rounds, p.Round().Equal)
-		}), nil
-	}
-	l.Do = func(ctx context.Context, p sweep.Part, key string) error {
-		if first, fails := spec.FailsFrom[key]; fails && !p.Round().Before(first) {
-			return errors.New("the key fails as requested")
-		}
-		if spec.StopsAt.IsZero() {
-			return nil
-		}
-		name, digit := q.Key+"/"+key, '0'+byte(slices.IndexFunc(spec.Due, p.Round().Equal))
-		_, err := n.Shard(name).Update(ctx, name, func(rounds []byte) ([]byte, error) {
-			if slices.Contains(rounds, digit) { // Like a primary key, this makes a repeated call harmless.
-				return rounds, nil
-			}
-			return append(rounds, digit), nil
-		})
-		return err
-	}
-	l.Finished = func(ctx context.Context, s sweep.Status) error {
-		round, _ := json.Marshal(s.Round) // A due time always encodes.
-		_, err := n.Shard(q.Key).Put(ctx, q.Key, round, nil)
-		if s.Round.Equal(spec.StopsAt) && err == nil {
-			<-ctx.Done()
-		}
-		return err
-	}
+	l := sweep.Loop{Name: s.name, Schedule: s.Due, Start: s.Start, Page: s.page, Do: s.do, Finished: s.finish}
 	background(q, func(ctx context.Context) error { return l.Run(ctx, n) })
 	return nil
+}
+
+type scheduledLoop struct {
+	protocol.ScheduledLoop
+	node *node.Node
+	name string
+}
+
+func (s scheduledLoop) page(_ context.Context, p sweep.Part, after string) ([]string, error) {
+	return slices.DeleteFunc(slices.Sorted(slices.Values(s.Keys)), func(key string) bool {
+		rounds, isLimited := s.ListedIn[key]
+		return key <= after || !p.Contains(key) || isLimited && !slices.ContainsFunc(rounds, p.Round().Equal)
+	}), nil
+}
+
+func (s scheduledLoop) do(ctx context.Context, p sweep.Part, key string) error {
+	if first, fails := s.FailsFrom[key]; fails && !p.Round().Before(first) {
+		if _, err := s.get(ctx, s.name+protocol.RepairedSuffix); err != nil {
+			return errors.New("the key fails as requested")
+		}
+	}
+	name := s.name + "/" + key
+	digit := '0' + byte(slices.IndexFunc(s.Due, p.Round().Equal))
+	_, err := s.node.Shard(name).Update(ctx, name, func(rounds []byte) ([]byte, error) {
+		if slices.Contains(rounds, digit) { // Like a primary key, this makes a repeated call harmless.
+			return rounds, nil
+		}
+		return append(rounds, digit), nil
+	})
+	return err
+}
+
+func (s scheduledLoop) finish(ctx context.Context, status sweep.Status) error {
+	// A shutdown must not interrupt the writes, because a retry would then add a second report.
+	writing := context.WithoutCancel(ctx)
+	round, _ := json.Marshal(status.Round) // A due time always encodes.
+	if _, err := s.node.Shard(s.name).Put(writing, s.name, round, nil); err != nil {
+		return err
+	}
+	if err := s.report(writing, slices.IndexFunc(s.Due, status.Round.Equal)); err != nil {
+		return err
+	}
+	if status.Round.Equal(s.StopsAt) {
+		<-ctx.Done()
+	}
+	return nil
+}
+
+// report counts the keys that have had a round, and appends the result to the loop's reports.
+func (s scheduledLoop) report(ctx context.Context, round int) error {
+	r := protocol.Report{Round: round}
+	for _, key := range s.Keys {
+		rounds, err := s.get(ctx, s.name+"/"+key)
+		if err != nil && !errors.Is(err, node.ErrNotFound) {
+			return err
+		}
+		if slices.Contains(rounds, '0'+byte(round)) {
+			r.Served++
+		}
+	}
+	name := s.name + protocol.ReportsSuffix
+	_, err := s.node.Shard(name).Update(ctx, name, func(old []byte) ([]byte, error) {
+		var all []protocol.Report
+		if err := json.Unmarshal([]byte(cmp.Or(string(old), "[]")), &all); err != nil {
+			return nil, err
+		}
+		return json.Marshal(append(all, r))
+	})
+	return err
+}
+
+func (s scheduledLoop) get(ctx context.Context, key string) ([]byte, error) {
+	r, err := s.node.Shard(key).Get(ctx, key)
+	return r.Value, err
 }

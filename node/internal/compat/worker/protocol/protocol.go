@@ -62,17 +62,30 @@ type Limits struct {
 // DefaultLimits returns the values of the fields that a record lacks.
 func DefaultLimits() Limits { return Limits{Rate: 10, Burst: 20, Plans: map[string]int{"free": 1}} }
 
-// A ScheduledLoop is the value of the request "scheduled-loop".
+// A ScheduledLoop is the value of the request "scheduled-loop". The record "NAME/KEY" gets the rounds of each key, as
+// the digits of their indexes in Due.
 type ScheduledLoop struct {
-	Due  DueTimes
-	Keys []string
-	// FailsFrom has the keys that fail, each with the first round in which the key fails.
+	Due   DueTimes
+	Start time.Time `json:",omitzero"`
+	Keys  []string
+	// FailsFrom has the keys that fail until a repair, each with the first round in which the key fails.
 	FailsFrom map[string]time.Time
 	// ListedIn has the keys that only some rounds list.
 	ListedIn map[string]DueTimes `json:",omitempty"`
-	// StopsAt is the round whose Finished does not return, so that no later round begins. If it is set, the record
-	// "NAME/KEY" gets the rounds of each key, as the digits of their indexes in Due.
+	// StopsAt is the round whose Finished does not return, so that no later round begins.
 	StopsAt time.Time `json:",omitzero"`
+}
+
+// These suffixes follow the name of a ScheduledLoop in the keys of its records.
+const (
+	RepairedSuffix = ".repaired" // No key fails while this record exists.
+	ReportsSuffix  = ".reports"  // This record has a JSON array with a Report for each call of Finished.
+)
+
+// A Report is what one call of Finished has seen.
+type Report struct {
+	Round  int // an index in ScheduledLoop.Due
+	Served int // the keys whose records have that round
 }
 
 // DueTimes is a cron.Schedule that lists its due times in ascending order.
