@@ -102,7 +102,7 @@ func (m *mover) move(ctx context.Context, keepsDebts bool) (isClear bool, _ erro
 	d := w.division()
 	other, hasOther, silence := loops.OtherPool(ctx, w.node, d)
 	hasStrays, err := m.hasStrays(ctx)
-	w.warnings.setIf(hasOther && hasStrays, finding.LoopPoolsDiffer, poolsAdvice, poolsWarning, w.Name, describePool(d.Pool), describePool(other))
+	w.warnings.setIf(hasOther && hasStrays && !w.isPaused(), finding.LoopPoolsDiffer, poolsAdvice, poolsWarning, w.Name, describePool(d.Pool), describePool(other))
 	if hasStrays {
 		m.isClear.Store(false)
 	}

@@ -62,6 +62,9 @@ func (w *warnings) endAll() {
 	}
 }
 
+// isPaused exempts the loop from the warnings that raise codes.WorkAlert, because paused work need not run.
+func (w *worker) isPaused() bool { return w.control.load().Paused }
+
 // explainFailures words the keys and the listings that keep failing.
 func explainFailures(failures *base.Failures) {
 	failures.Explain(base.WorkLoop, func(s base.FailureSummary) string {
