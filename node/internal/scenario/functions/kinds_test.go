@@ -94,17 +94,23 @@ func kinds() []kind {
 
 // Every kind of work that has a function is in the table.
 func TestKinds_AreComplete(t *testing.T) {
-	source := must(os.ReadFile("../../base/failures.go"))
-	declarations := regexp.MustCompile(`WorkKind = "(\w+)"`).FindAllStringSubmatch(string(source), -1)
-	if len(declarations) == 0 {
-		t.Fatal("found no kinds of work")
-	}
-	for _, d := range declarations {
-		hasRow := slices.ContainsFunc(kinds(), func(k kind) bool { return string(k.work.Kind) == d[1] })
-		if !hasRow {
-			t.Errorf("the kind %q has no row", d[1])
+	for _, declared := range declaredKinds(t) {
+		if !slices.ContainsFunc(kinds(), func(k kind) bool { return k.work.Kind == declared }) {
+			t.Errorf("the kind %q has no row", declared)
 		}
 	}
+}
+
+// declaredKinds reads the constants of base.WorkKind from the source.
+func declaredKinds(t *testing.T) (all []base.WorkKind) {
+	source := must(os.ReadFile("../../base/failures.go"))
+	for _, d := range regexp.MustCompile(`WorkKind = "(\w+)"`).FindAllStringSubmatch(string(source), -1) {
+		all = append(all, base.WorkKind(d[1]))
+	}
+	if len(all) == 0 {
+		t.Fatal("found no kinds of work")
+	}
+	return all
 }
 
 func must[T any](v T, err error) T {

@@ -1,0 +1,132 @@
+//go:build integration
+
+package functions_test
+
+import (
+	"cmp"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/metrics"
+)
+
+// onTime is the longest time between two calls of a healthy key, which is less than two periods. It exceeds one period,
+// because a loop with a Schedule retries a key that begins to fail for that long before it starts its next round.
+const onTime = base.FailingTime + 8*time.Second
+
+// With one bad key, every tool serves its other keys on time, reports the bad key, and lets a rollout pass. The key
+// is still bad in the new release, as it would be if its data were the cause. All tools share a cluster, which is
+// cheaper, and shows that no tool's bad key holds up another tool.
+func TestTools_BadKeyHarmsOnlyItself(t *testing.T) {
+	for _, m := range []mistake{failing, timingOut, hanging} {
+		t.Run(string(m), func(t *testing.T) {
+			withFleet(t, units, m, func(f *fleet) {
+				isInvisible := func(tl tool) bool { return tl.untimed && m != failing }
+				f.awaitEach("a finding with an alert", slices.DeleteFunc(tools(), isInvisible), 5*time.Second, func() func(tool) bool {
+					findings := f.findings()
+					return func(tl tool) bool { return slices.ContainsFunc(findings, tl.isReportedBy) }
+				})
+				time.Sleep(period)
+				f.wantServedEvery("beside the bad key", onTime)
+				f.rollOut()
+				time.Sleep(2 * period)
+				f.wantServedEvery("in the rollout", onTime+f.Node(0).DrainTimeout())
+			})
+		})
+	}
+}
+
+func (tl tool) isReportedBy(f node.Finding) bool {
+	return f.Alert != "" && strings.Contains(f.Text, `"`+tl.name)
+}
+
+// If a release no longer runs some work, the condition of an alert holds.
+func TestTools_MissingWorkRaisesAnAlert(t *testing.T) {
+	withFleet(t, 2, failing, func(f *fleet) { // The bad key leaves a message undelivered.
+		known := slices.DeleteFunc(tools(), func(tl tool) bool { return tl.alert == "" })
+		time.Sleep(2 * period)
+		f.wantServedEvery("at first", onTime)
+		alerts := scrape(f.t, f.Nodes())
+		for _, tl := range known {
+			if alerts(tl) {
+				f.t.Errorf("%s: the condition of %s holds while the work runs", tl.name, tl.alert)
+			}
+		}
+
+		f.exitAll()
+		f.SkipTo(time.Now().Add(2*time.Hour), nil)
+		f.AwaitReady()
+		for _, tl := range slices.DeleteFunc(tools(), func(tl tool) bool { return tl.leftover == nil }) {
+			for i, n := range f.Nodes() {
+				tl.leftover(f.t.Context(), n, tl.name, i)
+			}
+		}
+		f.awaitEach("the condition of its alert", known, time.Minute, func() func(tool) bool { return scrape(f.t, f.Nodes()) })
+	})
+}
+
+// A series is one gauge of one node.
+type series struct {
+	name   string
+	labels map[string]string
+	value  float64
+}
+
+// scrape reads the metrics of the nodes. Its result reports whether they meet the condition of a tool's alert.
+func scrape(t *testing.T, nodes []*node.Node) func(tool) bool {
+	var all []series
+	for _, n := range nodes {
+		collector := metrics.New(n, nil)
+		registry := prometheus.NewRegistry()
+		registry.MustRegister(collector)
+		for _, family := range must(registry.Gather()) {
+			for _, m := range family.GetMetric() {
+				s := series{name: family.GetName(), labels: map[string]string{}, value: m.GetGauge().GetValue()}
+				for _, l := range m.GetLabel() {
+					s.labels[l.GetName()] = l.GetValue()
+				}
+				all = append(all, s)
+			}
+		}
+		collector.Close()
+	}
+	return func(tl tool) bool {
+		r := readRule(t, tl.alert)
+		return slices.ContainsFunc(all, func(s series) bool { return r.holdsFor(s) && s.covers(tl) })
+	}
+}
+
+// covers reports whether a series names the tool's work, or counts all work.
+func (s series) covers(tl tool) bool {
+	name := cmp.Or(s.labels["name"], s.labels["loop"], s.labels["kind"])
+	return name == tl.name || name == "" && tl.kind == base.WorkCron
+}
+
+// A rule is the condition of an alert: a gauge, with at most one given label, is above a threshold. The tests of
+// package metrics run the whole rules under promtool.
+type rule struct {
+	gauge, label, value string
+	threshold           float64
+}
+
+func readRule(t *testing.T, alert string) rule {
+	pattern := regexp.MustCompile(`(?s)- alert: ` + alert + `\n.*?(oarlock_\w+)(?:\{(\w+)="(\w+)"\})?.*?> (\d+)\n`)
+	m := pattern.FindStringSubmatch(string(must(os.ReadFile("../../../metrics/alerts.yml"))))
+	if m == nil {
+		t.Fatalf("alerts.yml has no rule %s", alert)
+	}
+	return rule{gauge: m[1], label: m[2], value: m[3], threshold: must(strconv.ParseFloat(m[4], 64))}
+}
+
+func (r rule) holdsFor(s series) bool {
+	return s.name == r.gauge && s.labels[r.label] == r.value && s.value > r.threshold
+}
