@@ -20,6 +20,9 @@ import (
 // packages executes the operations of the packages that build on a node.
 func packages(ctx context.Context, n *node.Node, q protocol.Request) (r protocol.Reply, err error) {
 	switch q.Op {
+	case "live": // The value lasts as long as the process.
+		_, err := node.Typed[int]{Shard: n.Shard(q.Key)}.Live(context.WithoutCancel(ctx), q.Key, 0)
+		return r, err
 	case "own-pool":
 		return r, ownPool(ctx, n, q)
 	case "pool":
