@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"fmt"
 	"iter"
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -68,6 +70,19 @@ func (c *Client) RetryLoopKey(ctx context.Context, name, key string) error {
 	return c.postKeys(ctx, "retry-loop-key", url.Values{"name": {name}}, []string{key})
 }
 
+// trimKey removes the spaces and invisible characters that a copy and paste leaves around a key.
+func trimKey(key string) string {
+	return strings.TrimFunc(key, func(r rune) bool { return r == ' ' || unprintable(r) })
+}
+
+// WarnOfSpaces returns a warning if an operator has probably pasted a key with its surroundings, or "".
+func WarnOfSpaces(key string) string {
+	if trimKey(key) == key {
+		return ""
+	}
+	return fmt.Sprintf("The key %s begins or ends with a space or an invisible character, so it is not the key %s.", quote(key), quote(trimKey(key)))
+}
+
 // A loopKey is an item of the listing. Its JSON is that of a LoopFailure.
 type loopKey struct {
 	LoopFailure
@@ -101,7 +116,7 @@ func (c *call) loopKeys() (Page[loopKey], error) {
 // pageOfLoopKeys finds the keys in the stored entries, and asks their holders for the present state. Only the first step
 // can be expensive, so only its result is reused.
 func (c *call) pageOfLoopKeys(name string) (Page[loopKey], error) {
-	q := keyScan{loop: name, search: loops.TrimKey(c.query.Get("search")), all: c.flag("all"), after: c.cursor(), limit: c.limit()}
+	q := keyScan{loop: name, search: trimKey(c.query.Get("search")), all: c.flag("all"), after: c.cursor(), limit: c.limit()}
 	if c.err != nil {
 		return Page[loopKey]{}, c.err
 	}

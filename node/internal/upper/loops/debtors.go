@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
@@ -40,19 +39,6 @@ func AddDebt(d *looppb.Debtor, round int64) {
 	if len(d.Rounds) < maxNamedRounds {
 		d.Rounds = append(d.Rounds, round)
 	}
-}
-
-// TrimKey removes the spaces and invisible characters that a copy and paste leaves around a key.
-func TrimKey(key string) string {
-	return strings.TrimFunc(key, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
-}
-
-// WarnOfSpaces returns a warning if an operator has probably pasted a key with its surroundings, or "".
-func WarnOfSpaces(key string) string {
-	if TrimKey(key) == key {
-		return ""
-	}
-	return fmt.Sprintf("The key %.80q begins or ends with a space or an invisible character, so it is not the key %.80q.", key, TrimKey(key))
 }
 
 // A StoredDebtor sums up the entries of a key.
