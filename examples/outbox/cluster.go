@@ -12,6 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node/app"
 	"github.com/oarlock/oarlock/node/fence"
 	"github.com/oarlock/oarlock/node/oteltrace"
+	"github.com/oarlock/oarlock/node/sweep"
 	"github.com/oarlock/oarlock/node/task"
 )
 
@@ -37,6 +38,10 @@ func serve(ctx context.Context, server *http.Server, router chi.Router, box *out
 	if err != nil {
 		return err
 	}
+	box.wake = relays.Wake
+	missed := sweep.Loop{Name: "missed", Every: missedInterval, Keys: box.waitingTenants}
+	missed.Do = func(ctx context.Context, _ sweep.Part, tenant string) error { return box.wakeAgain(ctx, tenant) }
+	service.Go(func(ctx context.Context) error { return missed.Run(ctx, service.Node) })
 	service.Go(func(ctx context.Context) error { return relays.Sync(ctx, time.Second, box.tenants) })
 	service.Go(func(ctx context.Context) error { return relays.Run(ctx, box.runRelay) })
 	router.Method(http.MethodGet, "/tenants/{tenant}/relay", relays.Forward(tenantOf))

@@ -29,6 +29,7 @@ func TestFaults(t *testing.T) {
 	d.start(d.pods[1])
 	d.start(d.pods[2])
 	d.awaitReady()
+	d.checkWakeUps()
 	stopLoad := d.load()
 	d.awaitDeliveries("the start")
 	d.pods[0].awaitAnswer(t, d.pods[0].http+"/ops/metrics", "\noarlock_")
@@ -49,7 +50,7 @@ func TestFaults(t *testing.T) {
 	d.awaitDeliveries("the restart of the database")
 
 	stopLoad()
-	await(t, "an empty outbox", func() bool { return d.db.number("SELECT count(*) FROM outbox") == 0 })
+	d.awaitEmptyOutbox()
 	d.checkDeliveries()
 	d.checkRootSpans()
 }
@@ -132,6 +133,28 @@ func (d *deployment) load() (stop func()) {
 		clients = append(clients, func(tenant int) { d.post(p, tenant) })
 	}
 	return d.repeat(clients...)
+}
+
+func (d *deployment) awaitEmptyOutbox() {
+	await(d.t, "an empty outbox", func() bool { return d.db.number("SELECT count(*) FROM outbox") == 0 })
+}
+
+// checkWakeUps requires that a message wakes its relay, and that the loop finds a message without a wake-up.
+func (d *deployment) checkWakeUps() {
+	const messages = 10
+	d.awaitEmptyOutbox()
+	began := time.Now()
+	for i := range messages {
+		must(d.t, d.post(d.pods[i%len(d.pods)], i%tenantCount))
+		d.awaitEmptyOutbox()
+	}
+	if took := time.Since(began); took > messages*missedInterval/2 {
+		d.t.Errorf("%d successive messages took %v, as if they had waited for the loop", messages, took)
+	}
+	_, err := d.db.pool.Exec(d.t.Context(), `WITH tenant AS (UPDATE tenants SET last_number = last_number + 1 RETURNING name, last_number)
+		INSERT INTO outbox SELECT name, last_number, '' FROM tenant`)
+	must(d.t, err)
+	d.awaitEmptyOutbox()
 }
 
 // holder returns the process that runs the relay of the first tenant.

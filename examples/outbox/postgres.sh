@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # postgres.sh DIR runs a throwaway PostgreSQL server, with its data and its socket in DIR. The server
-# opens no port. The exit code is 127 if PostgreSQL is not installed.
+# opens no port, and gets any further arguments. The exit code is 127 if PostgreSQL is not installed.
 set -eu
 dir=$1
 for bin in /usr/lib/postgresql/*/bin; do PATH=$bin:$PATH; done # Debian keeps the server there.
@@ -15,4 +15,4 @@ if [ "$(id -u)" = 0 ]; then # The server refuses to run as root.
 fi
 cd "$dir"
 [ -d data ] || "${as_owner[@]}" initdb -D data -U postgres -A trust -E UTF8 --locale=C --no-sync >&2
-exec "${as_owner[@]}" postgres -D data -c listen_addresses= -c unix_socket_directories="$dir" -c fsync=off
+exec "${as_owner[@]}" postgres -D data -c listen_addresses= -c unix_socket_directories="$dir" -c fsync=off "${@:2}"

@@ -6,13 +6,10 @@ import (
 	"net/http"
 	"os"
 	"sync/atomic"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 )
-
-const pollInterval = 200 * time.Millisecond
 
 // A relay delivers the messages of one tenant.
 type relay struct {
@@ -28,7 +25,7 @@ type message struct {
 	Body   []byte
 }
 
-// run returns when ctx ends, or at the first error.
+// run returns when no message is left, or at the first error. A message that arrives later wakes the relay.
 func (r *relay) run(ctx context.Context) error {
 	for {
 		var count int
@@ -40,12 +37,7 @@ func (r *relay) run(ctx context.Context) error {
 			return err
 		}
 		r.delivered.Add(int64(count))
-		if count == r.settings.BatchSize {
-			continue
-		}
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
+		if count < r.settings.BatchSize {
 			return nil
 		}
 	}
@@ -74,5 +66,5 @@ func (r *relay) deliverBatch(ctx context.Context, tx pgx.Tx) (count int, _ error
 
 // ServeHTTP reports what only the relay's process knows.
 func (r *relay) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
-	_, _ = fmt.Fprintf(w, "process %d has delivered %d messages\n", os.Getpid(), r.delivered.Load())
+	_, _ = fmt.Fprintf(w, "process %d has delivered %d messages since its last wake-up\n", os.Getpid(), r.delivered.Load())
 }

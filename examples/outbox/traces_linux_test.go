@@ -67,11 +67,11 @@ func hasParentIn(spans []span, child span) bool {
 	return slices.ContainsFunc(spans, func(s span) bool { return s.SpanContext == child.Parent })
 }
 
-// checkRootSpans requires that only requests and the starts and stops of tasks begin traces.
+// checkRootSpans requires that only requests, the loop's wake-ups, and the starts and stops of tasks begin traces.
 func (d *deployment) checkRootSpans() {
 	counts := map[string]int{}
 	for _, s := range d.findSpans(span.isRoot) {
-		if s.attribute("url.path") == "" {
+		if s.attribute("url.path") == "" && s.Name != "wake again" {
 			counts[s.Name]++
 		}
 	}
