@@ -69,7 +69,7 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 		return record(ctx, n.Shard(q.Key), q)
 	case "open-features", "change-entity", "entity", "allow", "count", "counter":
 		return w.features.do(ctx, n, q)
-	case "run-tasks", "fail-tasks", "put-task":
+	case "run-tasks", "fail-tasks", "put-task", "wake-task":
 		return r, tasks(ctx, n, q)
 	case "limit-tasks":
 		return w.database.setLimit(ctx, n, q)

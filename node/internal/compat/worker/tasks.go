@@ -21,6 +21,15 @@ func tasks(ctx context.Context, n *node.Node, q protocol.Request) error {
 	if q.Op == "put-task" {
 		return set.Put(ctx, q.Key, q.Value)
 	}
+	if q.Op == "wake-task" {
+		waker, ok := any(set).(interface {
+			Wake(context.Context, string) error
+		})
+		if !ok { // The worker is also built against release 0.12.0.
+			return errors.New("this release cannot wake tasks")
+		}
+		return waker.Wake(ctx, q.Key)
+	}
 	background(q, func(ctx context.Context) error {
 		if q.Op == "fail-tasks" {
 			return set.Run(ctx, func(context.Context, *task.Task[string]) error { return errors.New("wrong password") })

@@ -17,6 +17,7 @@ const (
 	OnShards = "tenant-tasks"
 	InPool   = "pooled-tasks"
 	PerKey   = "placed-tasks"
+	OnDemand = "demanded-tasks"
 )
 
 // A Start describes the latest run of a task. It is the value of the record with the task's key.
@@ -27,7 +28,7 @@ type Start struct {
 
 // Open opens one of the sets.
 func Open(ctx context.Context, n *node.Node, name string) (_ *task.Set[string], err error) {
-	opts := task.Options{PerKey: name == PerKey}
+	opts := task.Options{PerKey: name == PerKey, OnDemand: name == OnDemand}
 	if name == InPool {
 		partitions := 0
 		for range n.Shards() {
