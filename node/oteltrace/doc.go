@@ -40,6 +40,7 @@
 //
 //   - assigned: the key is new on this node, or was changed, restarted or resumed.
 //   - request: a request started a task on demand.
+//   - wake: a wake-up started a task on demand.
 //   - retry: the previous run on this node failed or lost its lock.
 //
 // The cause of a stop is one of these:
