@@ -182,18 +182,22 @@ func (l *ledger) wantNoCall(what, key string, step func()) {
 func (l *ledger) wantRecords(what string, want int) {
 	l.t.Helper()
 	time.Sleep(time.Second)
-	got := 0
+	if got := l.records(); got != want {
+		l.t.Errorf("%s: got %d stored wake-ups, want %d", what, got, want)
+	}
+}
+
+func (l *ledger) records() (count int) {
+	l.t.Helper()
 	for shard := range l.Node(l.client).Shards() {
 		listing, err := shard.List(l.t.Context(), keyspace.TaskWakes("tenants"), nil)
 		must(l.t, err)
 		for _, err := range listing.All() {
 			must(l.t, err)
-			got++
+			count++
 		}
 	}
-	if got != want {
-		l.t.Errorf("%s: got %d stored wake-ups, want %d", what, got, want)
-	}
+	return count
 }
 
 // writesDuring counts the revisions of the first shard.

@@ -49,8 +49,8 @@ func TestSet_Wake_RandomFaults(t *testing.T) {
 					l.AwaitReady()
 					l.wantHandled(time.Minute)
 				}
-				time.Sleep(3 * time.Second)
-				l.wantRecords("in the end", 0)
+				// The keys of a crashed worker have no holder until its session has expired.
+				l.Await("the deletion of all wake-ups", harness.Throttle(func() bool { return l.records() == 0 }))
 			})
 		})
 	}
