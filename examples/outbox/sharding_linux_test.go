@@ -219,7 +219,9 @@ func TestGuide_ShardingQueries(t *testing.T) {
 			keys, err := listKeys(ctx, db, "SELECT id FROM "+table+" WHERE "+condition+" ORDER BY id LIMIT 5", after)
 			return slices.DeleteFunc(keys, func(key string) bool { return !p.Contains(key) }), err
 		})
-		_, err = db.Exec(ctx, "CREATE INDEX by_shard_"+table+" ON "+table+" (shard, id); ANALYZE")
+		// PostgreSQL rightly scans a small table, so the plan needs more rows. Their 32 digits also fit a UUID.
+		_, err = db.Exec(ctx, fmt.Sprintf(`INSERT INTO %[1]s SELECT lpad(i::text, 32, '0')::%[2]s, i %% %[3]d + 1 FROM generate_series(1000, 21000) i;
+			CREATE INDEX by_shard_%[1]s ON %[1]s (shard, id); ANALYZE`, table, idType, shards))
 		must(t, err)
 		server.wantIndex(short, shards, "by_shard_"+table, table+"_pkey")
 	}
