@@ -205,7 +205,7 @@ func TestDashboard_HeldLoop(t *testing.T) {
 		time.Sleep(time.Until(first.Add(70 * time.Second)))
 
 		s := serve(t, c.Node(0), tokens())
-		s.want("GET ui/loop?name=invoices", "", 200, ">held<")
+		s.want("GET ui/loop?name=invoices", "", 200, ">jobs are held<")
 		if jobs := must(s.HeldJobs(ctx)); len(jobs) > 0 {
 			t.Errorf("got the held jobs %+v, want none for the loop's schedule", jobs)
 		}

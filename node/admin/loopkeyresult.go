@@ -92,6 +92,10 @@ func (k followedKey) result(now time.Time) LoopKeyResult {
 		return say(KeyPending, "has no result yet. A stored request takes effect once the workers have taken it.")
 	case d == nil:
 		return say(KeyUnknown, "has an unknown result, because its holder does not answer.")
+	case k.isDropped() && d.Running:
+		return say(KeyPending, "no longer owes the rounds up to %s, but is running. A drop does not stop a call.", zoned(k.droppedThrough))
+	case k.isDropped() && len(d.Served) > 0:
+		return say(KeyDropped, "has run for %s. It will not run for any other round that it owed up to %s.", k.served(), zoned(k.droppedThrough))
 	case k.isDropped():
 		return say(KeyDropped, "will not run for the rounds that it owed up to %s.", zoned(k.droppedThrough))
 	case d.Owed == 0 && len(d.Served) == 0:

@@ -87,3 +87,26 @@ func TestDropAll_ClosedRounds(t *testing.T) {
 		f.wantNights(f.keys, 2)
 	})
 }
+
+// A Redo of the first night has failed. That says nothing about the key's call for the second night, which comes first.
+func TestDropAll_AfterFailedRedo(t *testing.T) {
+	withFleet(t, small(nightly(), 4), func(t *testing.T, f *fleet) {
+		sleepUntil(night + 5*time.Second)
+		f.setFault(func(ctx context.Context, _ int, key string) error {
+			switch {
+			case key != customer(0):
+				return nil
+			case nightOf(sweep.RoundOf(ctx)) == 1:
+				return errRefused
+			}
+			return sweep.Later(20*time.Second, nil)
+		})
+		f.must(sweep.Redo(t.Context(), f.Node(0), f.Name, dueOf(1), customer(0)))
+		sleepUntil(2*night + 10*time.Second)
+		f.must(sweep.DropAll(t.Context(), f.Node(0), f.Name, time.Now()))
+		time.Sleep(2 * time.Second)
+		f.setFault(nil)
+		time.Sleep(25 * time.Second)
+		f.wantNights(f.keys, 1, 2)
+	})
+}

@@ -22,7 +22,8 @@ const (
 
 // A nodePace bounds the load that a node puts on a sick dependency. It is safe for concurrent use.
 type nodePace struct {
-	streak atomic.Int64 // the node's failed calls in a row
+	streak    atomic.Int64 // the node's failed calls in a row
+	successes atomic.Int64 // the node's successful calls in a row, for keys that have waited
 
 	mu         sync.Mutex // guards the fields below
 	nextCallAt time.Time  // the first time that no part has reserved
@@ -76,8 +77,9 @@ func (n *nodePace) refillProbes() {
 // A pace says how fast one part may start calls, and how many keys they may have. It never decides a result, so a
 // wrong guess about an outage costs only time. It does no I/O, and reads no clock.
 type pace struct {
-	node   *nodePace
-	streak int64 // the part's failed calls in a row, including retries
+	node    *nodePace
+	streak  int64 // the part's failed calls in a row, including retries
+	retries int64 // all calls that have begun for keys that have waited
 
 	reservation reservation
 	isAdmitted  bool      // the reservation has come, and no call has used it
@@ -93,6 +95,13 @@ type pace struct {
 // tolerance, so the node's streak counts too once the part has had a failure.
 func (p *pace) isSlowed() bool {
 	return p.streak > 0 && max(p.streak, p.node.streak.Load()) >= loops.Tolerance
+}
+
+// joinsHalves reports whether the next call may join the batches that Later has split. A key that is not ready makes about
+// every second call fail. A long run of equal results points to a quota or an outage instead, which small batches would
+// only prolong. In a run of failures, every second call is still small, or a run that such keys have caused would never end.
+func (p *pace) joinsHalves() bool {
+	return p.node.successes.Load() >= loops.Tolerance || p.streak >= loops.Tolerance && p.retries%2 == 0
 }
 
 // ask asks the node for one call.
@@ -113,6 +122,7 @@ func (p *pace) succeeded(keys int, hasWaited bool) (endsStreak bool) {
 	p.streak = 0
 	p.node.endStreak()
 	if hasWaited {
+		p.node.successes.Add(1)
 		p.width = min(max(p.width, 2*keys), p.maxWidth)
 	}
 	return endsStreak
@@ -120,6 +130,7 @@ func (p *pace) succeeded(keys int, hasWaited bool) (endsStreak bool) {
 
 // failed takes a call with so many keys that has failed, or has returned Later.
 func (p *pace) failed(keys int, isLater bool, now time.Time) {
+	p.node.successes.Store(0)
 	p.streak++
 	p.node.streak.Add(1)
 	switch {

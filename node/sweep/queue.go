@@ -135,10 +135,14 @@ func (q *queue) nextLane(from lane) (next lane, ok bool) {
 }
 
 // first returns up to limit keys from the front of a lane that may share a call, and the round of that call.
-func (q *queue) first(l lane, limit int) (keys []string, round int64) {
-	for e := q.due[l].Front(); e != nil && len(keys) < limit; e = e.Next() {
+// joinsHalves makes it ignore how Later has split the keys.
+func (q *queue) first(l lane, limit int, joinsHalves bool) (keys []string, round int64) {
+	for e := q.due[l].Front(); e != nil; e = e.Next() {
 		d := e.Value.(*debtor)
-		if len(keys) > 0 && d.round() != round {
+		if t := d.trouble; t != nil && t.maxBatch > 0 && !joinsHalves {
+			limit = min(limit, t.maxBatch)
+		}
+		if len(keys) >= limit || len(keys) > 0 && d.round() != round {
 			break
 		}
 		keys = append(keys, d.key)

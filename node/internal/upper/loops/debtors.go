@@ -55,8 +55,9 @@ func Debtors(ctx context.Context, s *node.Shard, loop, after string) iter.Seq2[S
 		o.From = prefix + after + "/\xff"
 	}
 	return func(yield func(StoredDebtor, error) bool) {
-		now := time.Now().UnixNano()
+		now := time.Now()
 		var d StoredDebtor
+		var first *looppb.Entry
 		for e, err := range Entries(ctx, s, prefix, o) {
 			if err != nil {
 				yield(StoredDebtor{}, err)
@@ -68,12 +69,12 @@ func Debtors(ctx context.Context, s *node.Shard, loop, after string) iter.Seq2[S
 					return
 				}
 				d = StoredDebtor{Debtor: &looppb.Debtor{Key: e.Key}, Name: name}
+				first = nil
 			}
 			AddDebt(d.Debtor, e.Round)
-			if e.FailingAt != 0 && len(d.Error) == 0 {
-				d.Error = e.Error
-				d.Failing = e.FailingAt <= now
-			}
+			first = firstCall(first, e.Entry)
+			d.Error = first.Error
+			d.Failing = isFailing(first, now)
 		}
 		if d.Debtor != nil {
 			yield(d, nil)

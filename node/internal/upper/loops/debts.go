@@ -25,11 +25,21 @@ func Redo(ctx context.Context, n *node.Node, name string, round time.Time, keys 
 		due := round.UnixNano()
 		// The history lacks the rounds that release 0.11.0 has finished.
 		isKnown := slices.Contains(v.control.Open, due) || due == v.control.Finished || ClosedRound(v.control, due) != nil
-		if !isKnown {
+		if !isKnown && !v.wasSkipped(round) {
 			return fmt.Errorf("%w: the round is %v: give the due time of a round that is open or in the history", node.ErrInvalid, round)
 		}
 		return postForEach(ctx, n, name, keys, &looppb.Entry{Round: due, Redo: rand.Text()})
 	})
+}
+
+// wasSkipped reports whether a time is a due time inside a skipped range. Such a round may have run during a hold.
+func (v *view) wasSkipped(round time.Time) bool {
+	due := round.UnixNano()
+	if !slices.ContainsFunc(v.control.History, func(r *looppb.Round) bool { return r.Round < due && due <= r.Through }) {
+		return false
+	}
+	schedule := parseSchedule(v.schedule.Schedule)
+	return schedule != nil && schedule.Next(round.Add(-time.Nanosecond)).Equal(round)
 }
 
 // Drop gives up what keys owe now, up to and including through.
@@ -87,11 +97,12 @@ func DropAll(ctx context.Context, n *node.Node, name string, through time.Time) 
 		if err != nil {
 			return err
 		}
+		now := time.Now()
 		var requests []*looppb.Entry
 		for _, key := range slices.Sorted(maps.Keys(stored)) {
 			request := v.dropThrough(through)
 			request.Key = []byte(key)
-			if !stored[key].isFailing {
+			if !isFailing(stored[key].first, now) {
 				request.Round = min(request.Round, max(v.control.Finished, v.control.Closed))
 			}
 			if stored[key].oldest <= request.Round {
@@ -105,8 +116,8 @@ func DropAll(ctx context.Context, n *node.Node, name string, through time.Time) 
 
 // owed sums up the entries and the requests of a key.
 type owed struct {
-	oldest    int64 // round
-	isFailing bool
+	oldest int64         // round
+	first  *looppb.Entry // see firstCall
 }
 
 // readOwed returns what all shards have stored, by key.
@@ -116,16 +127,18 @@ func readOwed(ctx context.Context, n *node.Node, name string) (map[string]owed, 
 			if err != nil {
 				return nil, err
 			}
-			found = append(found, &looppb.Entry{Key: e.Key, Round: e.Round, FailingAt: e.FailingAt}) // The errors may be many.
+			e.Error = nil // The errors may be many.
+			found = append(found, e.Entry)
 		}
 		return found, nil
 	})
-	now := time.Now().UnixNano()
 	byKey := map[string]owed{}
 	for _, e := range entries {
 		o := byKey[string(e.Key)]
 		o.oldest = min(cmp.Or(o.oldest, e.Round), e.Round)
-		o.isFailing = o.isFailing || e.FailingAt != 0 && e.FailingAt <= now
+		if !e.Drop {
+			o.first = firstCall(o.first, e)
+		}
 		byKey[string(e.Key)] = o
 	}
 	return byKey, err

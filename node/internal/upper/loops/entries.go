@@ -1,6 +1,7 @@
 package loops
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -62,6 +63,31 @@ func (d Division) InitialIndex(key string) int { return node.ShardOf(key, d.Init
 func EntryName(key string, round int64, redo string) string {
 	sum := sha256.Sum256([]byte(key))
 	return fmt.Sprintf("%x/%016x%s", sum[:16], round, redo)
+}
+
+// A Call identifies one of the calls that a key is owed.
+type Call struct {
+	Round int64
+	Redo  string // identifies a call of Redo
+}
+
+// Compare gives the order of a key's calls. Those of Redo come last, so that they hold up no round.
+func (c Call) Compare(other Call) int {
+	isRedo := func(c Call) int { return min(len(c.Redo), 1) }
+	return cmp.Or(isRedo(c)-isRedo(other), cmp.Compare(c.Round, other.Round), cmp.Compare(c.Redo, other.Redo))
+}
+
+// firstCall returns the entry whose call comes first. first may be nil. Only that entry says whether a key is failing,
+// because an entry that another debt has overtaken keeps its old failure.
+func firstCall(first, e *looppb.Entry) *looppb.Entry {
+	if first == nil || (Call{e.Round, e.Redo}).Compare(Call{first.Round, first.Redo}) < 0 {
+		return e
+	}
+	return first
+}
+
+func isFailing(first *looppb.Entry, now time.Time) bool {
+	return first.GetFailingAt() != 0 && first.FailingAt <= now.UnixNano()
 }
 
 // An Entry is a stored entry or request.

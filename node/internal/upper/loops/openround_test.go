@@ -201,7 +201,7 @@ func TestView_Skip(t *testing.T) {
 		"MissedTwice":    {requested(), []int64{2, 5, 3}, []*looppb.Round{skipOf(1, 5)}, nil},
 		"Held":           {requested(1, 2, 3), []int64{2}, []*looppb.Round{skipOf(1, 2)}, []int64{due(3)}},
 		"HeldTwice":      {requested(1, 2, 3), []int64{1, 5}, []*looppb.Round{skipOf(1, 1), skipOf(2, 5)}, []int64{}},
-		"OnlyFinished":   {awaitsFinished, []int64{1, 3}, []*looppb.Round{{Round: due(1)}, skipOf(2, 3)}, []int64{}},
+		"OnlyFinished":   {awaitsFinished, []int64{1, 3}, []*looppb.Round{{Round: due(1), Unreported: true}, skipOf(2, 3)}, []int64{}},
 		"BeforeAnyRound": {requested(1), []int64{0}, nil, []int64{due(1)}},
 	} {
 		v := &view{schedule: &cron.Status{Next: Time(due(1))}}
@@ -212,6 +212,19 @@ func TestView_Skip(t *testing.T) {
 		want := &looppb.Control{History: test.want, Open: test.wantOpen}
 		if diff := cmp.Diff(want, got, protocmp.Transform(), protocmp.IgnoreFields(&looppb.Round{}, "began", "ended")); diff != "" {
 			t.Errorf("%s: %s", title, diff)
+		}
+	}
+}
+
+// Redo takes the due times inside a skipped range, and no other time.
+func TestView_WasSkipped(t *testing.T) {
+	v := &view{
+		schedule: &cron.Status{Schedule: "0 0 * * * in UTC"},
+		control:  &looppb.Control{History: []*looppb.Round{{Round: due(1), Skipped: true, Through: due(3)}}},
+	}
+	for round, want := range map[int64]bool{due(2): true, due(3): true, due(4): false, due(2) + int64(time.Hour): false} {
+		if got := v.wasSkipped(Time(round)); got != want {
+			t.Errorf("%v: got %v, want %v", Time(round), got, want)
 		}
 	}
 }
