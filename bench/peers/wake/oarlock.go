@@ -21,18 +21,24 @@ import (
 )
 
 const (
-	createEvents = "CREATE TABLE %s.events (tenant text, id bigserial, number int, PRIMARY KEY (tenant, id))"
+	createEvents = `CREATE TABLE %[1]s.events (tenant text, id bigint, number int, PRIMARY KEY (tenant, id));
+		CREATE TABLE %[1]s.tenants (name text PRIMARY KEY, last_id bigint)`
+	// insertEvent is the statement of examples/outbox. The lock on the tenant's row makes the IDs follow the commits.
+	insertEvent = `WITH tenant AS (
+			INSERT INTO %[1]s.tenants AS t VALUES ($1, 1) ON CONFLICT (name) DO UPDATE SET last_id = t.last_id + 1 RETURNING name, last_id
+		)
+		INSERT INTO %[1]s.events SELECT name, last_id, $2 FROM tenant`
 	batchSize    = 100
 	// settleTime is how long no task must have been called before the set counts as idle.
 	settleTime = 2 * time.Second
 )
 
 // tasks is the dispatcher of docs/tasks.md, which here reads a tenant's events in batches. It lacks the loop
-// for missed wake-ups, because no process fails.
+// for missed wake-ups and the fence, because no process fails.
 type tasks struct {
 	set    *task.Set[struct{}]
 	db     *pgxpool.Pool
-	table  string
+	schema string
 	handle func(event)
 	calls  atomic.Int64
 }
@@ -61,7 +67,7 @@ func startTasks(ctx context.Context, n *node.Node, db *pgxpool.Pool, c contestan
 	if err != nil {
 		return nil, err
 	}
-	d := &tasks{set: set, db: db, table: c.Schema + ".events", handle: handle}
+	d := &tasks{set: set, db: db, schema: c.Schema, handle: handle}
 	tenants := map[string]struct{}{}
 	for i := range c.Tenants {
 		tenants[strconv.Itoa(i)] = struct{}{}
@@ -77,7 +83,7 @@ func startTasks(ctx context.Context, n *node.Node, db *pgxpool.Pool, c contestan
 }
 
 func (d *tasks) insert(ctx context.Context, tx pgx.Tx, e event) error {
-	_, err := tx.Exec(ctx, "INSERT INTO "+d.table+" (tenant, number) VALUES ($1, $2)", e.Tenant, e.Number)
+	_, err := tx.Exec(ctx, fmt.Sprintf(insertEvent, d.schema), e.Tenant, e.Number)
 	return err
 }
 
@@ -91,7 +97,7 @@ func (d *tasks) send(ctx context.Context, t *task.Task[struct{}]) error {
 		var ids []int64
 		var id int64
 		e := event{Tenant: t.Key}
-		rows, _ := d.db.Query(ctx, "SELECT id, number FROM "+d.table+" WHERE tenant = $1 ORDER BY id LIMIT $2", t.Key, batchSize) // ForEachRow returns the error.
+		rows, _ := d.db.Query(ctx, "SELECT id, number FROM "+d.schema+".events WHERE tenant = $1 ORDER BY id LIMIT $2", t.Key, batchSize) // ForEachRow returns the error.
 		_, err := pgx.ForEachRow(rows, []any{&id, &e.Number}, func() error {
 			ids = append(ids, id)
 			d.handle(e)
@@ -100,7 +106,7 @@ func (d *tasks) send(ctx context.Context, t *task.Task[struct{}]) error {
 		if err != nil || len(ids) == 0 {
 			return err
 		}
-		_, err = d.db.Exec(ctx, "DELETE FROM "+d.table+" WHERE tenant = $1 AND id = ANY ($2)", t.Key, ids)
+		_, err = d.db.Exec(ctx, "DELETE FROM "+d.schema+".events WHERE tenant = $1 AND id = ANY ($2)", t.Key, ids)
 		if err != nil || len(ids) < batchSize {
 			return err
 		}
