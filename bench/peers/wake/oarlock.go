@@ -28,7 +28,7 @@ const (
 			INSERT INTO %[1]s.tenants AS t VALUES ($1, 1) ON CONFLICT (name) DO UPDATE SET last_id = t.last_id + 1 RETURNING name, last_id
 		)
 		INSERT INTO %[1]s.events SELECT name, last_id, $2 FROM tenant`
-	batchSize    = 100
+	batchSize = 100
 	// settleTime is how long no task must have been called before the set counts as idle.
 	settleTime = 2 * time.Second
 )
