@@ -52,7 +52,7 @@ func TestClient_BackupAndJobHold(t *testing.T) {
 	for len(must(s.HeldJobs(ctx))) < 2 || len(must(s.Schedules(ctx)).Items) == 0 {
 		time.Sleep(20 * time.Millisecond)
 	}
-	if got := must(s.Status(ctx)); !got.JobsHeld || got.Restored == nil || !strings.Contains(got.Warnings[0], "held") {
+	if got := must(s.Status(ctx)); !got.JobsHeld || got.Restored == nil || !strings.Contains(strings.Join(got.Warnings, "\n"), "jobs are held") {
 		t.Errorf("got %+v, want the job hold", got)
 	}
 	s.want("GET ui/nodes", "", 200, "Jobs are held")

@@ -70,7 +70,7 @@ func (s *site) testScripts(t *testing.T) {
 		{`oarlock lock a -- oarlock lock --wait 0 --shared --held-exit-code 0 a -- echo ran`, 0, `^$`},
 		{`oarlock lock --shared a -- oarlock lock --shared --no-wait a -- oarlock lock --wait 50ms a -- true`, 122, `^Error: lock "a"`},
 		{`p='oarlock lock --permits 2 --no-wait a --'; $p $p sh -c "echo two; $p true"`, 122, `^two\n.*held`},
-		{`oarlock lock --permits 2 a -- oarlock lock --permits 3 a -- true`, 125, `2 permits`},
+		{`oarlock lock --permits 2 a -- oarlock lock --permits 3 a -- true`, 125, `permits is 2, not 3`},
 		{`oarlock lock --shard 1 a -- oarlock lock --shard 2 --no-wait a -- true`, 0, `^$`},
 		{`oarlock lock --shard 3 a -- true`, 125, `shard`},
 		{`oarlock once j -- false`, 1, `^$`},
