@@ -37,6 +37,7 @@ func TestWallClock_IsUsedOnlyForDates(t *testing.T) {
 		"node check",       // a log is read again if its modification time has changed
 		"node post",        // discovery shows since when an instance is unhealthy
 		"node Err",         // discovery.List.Err rounds a duration, not a date
+		"node rebuild",     // so does the error of a rebuild
 	}
 	// These packages take no part in leases or sessions. A restore derives its first token from the
 	// date, as docs/backup.md explains.

@@ -276,7 +276,11 @@ func TestNamesake_ColdStart(t *testing.T) {
 				time.Sleep(laterBy)
 				c.Restart(1)
 				time.Sleep(10 * time.Second)
-				if got := fmt.Sprint(health(t, c.Node(0)).Problems); laterBy == 0 && (!strings.Contains(got, "node-2") || strings.Contains(got, lost)) {
+				var got string
+				for _, f := range health(t, c.Node(0)).Findings {
+					got += f.Text + "; " // Next has the UUID, because the name is ambiguous for a removal.
+				}
+				if laterBy == 0 && (!strings.Contains(got, "node-2") || strings.Contains(got, lost)) {
 					t.Errorf("got %s, want the node's name instead of its UUID", got)
 				}
 				time.Sleep(30 * time.Second)

@@ -34,7 +34,7 @@ func (s *site) wantReported(text string) {
 	if h.Verdict != node.VerdictDegraded || h.FailureTolerance != 1 || len(h.Problems) != 1 {
 		s.t.Fatalf("got %s, tolerance %d and %q; want degraded, 1 and one problem", h.Verdict, h.FailureTolerance, h.Problems)
 	}
-	for _, part := range []string{"node node-2: ", text, "runbooks.md#oarlockdamagefound"} {
+	for _, part := range []string{"node node-2: ", text, ": take a backup"} {
 		if !strings.Contains(h.Problems[0], part) {
 			s.t.Errorf("got %q, want %q in it", h.Problems[0], part)
 		}
