@@ -95,7 +95,7 @@ func (h *Health) shortageFindings() []finding.Finding {
 	}
 	usable := 0
 	for _, m := range h.Members {
-		if m.Up && !m.DiskLow && m.mayOwn() {
+		if m.takesReplicas() {
 			usable++
 		}
 	}

@@ -8,16 +8,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
-
-// rolloutOverlap is how long a rollout may run a new worker beside the old one. Kubernetes gives a step of
-// a rollout that long by default.
-const rolloutOverlap = 10 * time.Minute
 
 // steadyWorkers returns the members that are up and have run Own for a minute. It omits younger workers,
 // so that a start or a rollout causes no warning.
@@ -146,6 +141,6 @@ func (o *observation) mayBeSurge(workers []MemberHealth, shards int) bool {
 		inRelease[release]++
 		most = max(most, inRelease[release])
 	}
-	young := func(m MemberHealth) bool { return o.peers[m.ID].uptime < rolloutOverlap }
+	young := func(m MemberHealth) bool { return o.peers[m.ID].uptime < base.RolloutStepTime }
 	return most <= shards+(shards+3)/4 && slices.ContainsFunc(workers, young)
 }

@@ -120,7 +120,4 @@ func (s ShardHealth) roleOf(id string) ReplicaRole {
 	return ""
 }
 
-func (m MemberHealth) takesReplicas() bool {
-	isExcluded := m.NoReplicas || m.Draining || m.Removed
-	return m.Up && !m.DiskLow && !isExcluded
-}
+func (m MemberHealth) takesReplicas() bool { return m.Up && !m.DiskLow && m.mayOwn() }

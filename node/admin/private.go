@@ -32,19 +32,16 @@ func (c *call) discloseHealth(h node.Health) node.Health {
 		return h
 	}
 	var findings []node.Finding
-	var problems, warnings []string
+	var texts []string
 	for _, f := range h.Findings {
 		f = withoutData(f)
 		findings = append(findings, f)
-		if f.Verdict == node.VerdictHealthy {
-			warnings = append(warnings, f.String())
-		} else {
-			problems = append(problems, f.String())
-		}
+		texts = append(texts, f.String())
 	}
+	problems := len(h.Problems) // Each problem has one finding, and those findings come first.
 	h.Findings = findings
-	h.Problems = base.CountEqual(problems)
-	h.Warnings = base.CountEqual(warnings)
+	h.Problems = base.CountEqual(texts[:problems])
+	h.Warnings = base.CountEqual(texts[problems:])
 	return h
 }
 

@@ -5,23 +5,19 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness/work"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-const (
-	// rolloutTime is how long workers may make different calls of Own before Health says so. Kubernetes gives a step
-	// of a rollout that long by default. As with patience, each node times its own facts.
-	rolloutTime = 10 * time.Minute
-	// maxOwnNames limits the answer of each shard's owner. A program with more names makes them from its data.
-	maxOwnNames = 64
-)
+// maxOwnNames limits the answer of each shard's owner. A program with more names makes them from its data.
+const maxOwnNames = 64
 
-// OwnCalls names the program's calls of Own. It returns nil until some call has run for rolloutTime, because a
+// OwnCalls names the program's calls of Own. It returns nil until some call has run for base.RolloutStepTime, because a
 // process may be slow to make its other calls.
 func (reg *Registry) OwnCalls() *wire.OwnCalls {
 	calls := reg.programCalls()
-	isSteady := func(w *worker) bool { return reg.rt.Clock.Fast()-w.began >= rolloutTime }
+	isSteady := func(w *worker) bool { return reg.rt.Clock.Fast()-w.began >= base.RolloutStepTime }
 	if !slices.ContainsFunc(calls, isSteady) {
 		return nil
 	}
@@ -45,7 +41,7 @@ func (reg *Registry) OwnCalls() *wire.OwnCalls {
 	return names
 }
 
-// endedNames returns a map with the value false for each name whose call has ended within rolloutTime.
+// endedNames returns a map with the value false for each name whose call has ended within base.RolloutStepTime.
 func (reg *Registry) endedNames() map[string]bool {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
@@ -59,5 +55,5 @@ func (reg *Registry) endedNames() map[string]bool {
 
 func (reg *Registry) pruneEndedLocked() {
 	now := reg.rt.Clock.Fast()
-	maps.DeleteFunc(reg.ended, func(_ string, at time.Duration) bool { return now-at >= rolloutTime })
+	maps.DeleteFunc(reg.ended, func(_ string, at time.Duration) bool { return now-at >= base.RolloutStepTime })
 }

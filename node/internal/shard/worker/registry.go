@@ -26,7 +26,7 @@ type Registry struct {
 	ending map[*worker]struct{} // calls that start nothing new and wait for their last callbacks
 	// lastEnded is when a call of the program last ended, as time since boot.
 	lastEnded time.Duration
-	// ended has the same time for each name whose call has ended within about rolloutTime.
+	// ended has the same time for each name whose call has ended within about base.RolloutStepTime.
 	ended map[string]time.Duration
 }
 
