@@ -55,8 +55,9 @@
 // which differs for each call, and whose secret stays in the data directory. It also adds tracebacklabels=1 to
 // GODEBUG, so that the report has the labels.
 //
-// To turn both off, set tracebacklabels=0 in GODEBUG, or in the go.mod of a module for Go 1.27 or later. A crash
-// then names no key.
+// To turn both off, set tracebacklabels=0 in GODEBUG or go.mod. A crash then names no key. Only GODEBUG works if the
+// build also has x509sslcertoverrideplatform=0. Go 1.27 and later give both settings to every module for Go 1.26, and a
+// program cannot tell those defaults from a choice.
 //
 // A goroutine keeps the labels of the call that has started it, and its crash blames that key. So start the
 // goroutines that serve all keys in your set-up function.

@@ -10,7 +10,8 @@ const (
 	// labelsSetting makes Go print each goroutine's labels in stack traces.
 	labelsSetting = "tracebacklabels"
 	// olderModuleSetting is the other setting whose default has changed in Go 1.27. That Go builds a module for
-	// Go 1.26 with both settings at 0, although nobody has chosen them.
+	// Go 1.26 with both settings at 0, although nobody has chosen them. The build information looks the same if
+	// go.mod has chosen them, and lacks the module's Go version.
 	olderModuleSetting = "x509sslcertoverrideplatform"
 )
 
