@@ -124,10 +124,12 @@ func Register(ctx context.Context, n *node.Node, s Service, opts *RegisterOption
 	}
 	defer remove()
 
+	work := base.Work{Kind: base.WorkCheck, Name: s.Name}
+	bridge.WorkBegins(ctx, n, work)
 	err = r.run(running)
 	time.Sleep(time.Until(r.delistedAt.Add(r.opts.Linger)))
 	close(returned) // The hand-over must not wait for WorkEnded.
-	err = bridge.WorkEnded(ctx, n, base.Work{Kind: base.WorkCheck, Name: s.Name}, fmt.Sprintf("the registration of service %q", s.Name), err)
+	err = bridge.WorkEnded(ctx, n, work, fmt.Sprintf("the registration of service %q", s.Name), err)
 	if r.delistErr != nil {
 		return errors.Join(err, fmt.Errorf("delist %q: %w", s.Name, r.delistErr))
 	}

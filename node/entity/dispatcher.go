@@ -10,6 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
@@ -152,6 +153,7 @@ func (c *dispatcher) resolve(kind string, r *remoteKind) {
 	case p.Pool == c.placement.Pool:
 		r.target = c.target
 	default:
+		bridge.CoverPool(c.n, p.Pool)
 		opened, r.err = pool.Open(c.ctx, c.n, p.Pool, 0)
 		r.target = opened
 	}

@@ -95,6 +95,7 @@ func open(ctx context.Context, n *node.Node, name string, o Options) (*kind, err
 	}
 	if o.Pool != nil {
 		k.target = o.Pool
+		bridge.CoverPool(n, o.Pool.Name())
 	}
 	if err := k.placement.establish(ctx, n, name); err != nil {
 		return nil, err
@@ -155,5 +156,7 @@ func (k *Kind[S]) OnUpgrade(fn func(version uint32, stored []byte) (S, error)) {
 // returned. It returns the cause of ctx or node.ErrClosed. It fails at once with node.ErrConflict if
 // this node already serves the kind.
 func (k *Kind[S]) Serve(ctx context.Context) error {
-	return bridge.WorkEnded(ctx, k.kind.n, base.Work{Kind: base.WorkEntity, Name: k.Name()}, fmt.Sprintf("Serve of kind %q", k.Name()), newServer(k.kind).serve(ctx))
+	w := base.Work{Kind: base.WorkEntity, Name: k.Name()}
+	bridge.WorkBegins(ctx, k.kind.n, w)
+	return bridge.WorkEnded(ctx, k.kind.n, w, fmt.Sprintf("Serve of kind %q", k.Name()), newServer(k.kind).serve(ctx))
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -128,6 +129,38 @@ func TestProblems(t *testing.T) {
 		if must(r.Node(1).Health(t.Context())).Verdict != node.VerdictHealthy {
 			t.Errorf("got %q after the recovery", must(r.Node(1).Health(t.Context())).Problems)
 		}
+	})
+}
+
+// A handler that takes long has an alert only after its deadline, and each sort of handler has only one alert.
+func TestProblems_Alerts(t *testing.T) {
+	setup{}.run(t, func(t *testing.T, r *rig) {
+		released := make(chan struct{})
+		defer close(released)
+		hang := edit(func(*Entity[account]) { <-released })
+		timeOut := func(ctx context.Context, _ *Entity[account]) error { return syncx.Await(ctx, nil) }
+		wantAlerts := func(when string, want map[string]string) {
+			t.Helper()
+			got := map[string]string{}
+			for _, f := range must(r.Node(0).Health(t.Context())).Findings {
+				if _, isWanted := want[f.Key]; isWanted {
+					got[f.Key] += f.Alert
+				}
+			}
+			if !maps.Equal(got, want) {
+				t.Errorf("%s: got the alerts %q, want %q", when, got, want)
+			}
+		}
+		r.onAlarm(hang)
+		r.do("alarm", wakeIn(0))
+		r.do("sender", steps(r.send("message", hang), r.send("late message", timeOut)))
+		go r.try(harness.Within(t, time.Second), "call", hang) // Stops with the handler.
+		time.Sleep(40 * time.Second)
+		wantAlerts("before the alarm's deadline", map[string]string{"alarm": "", "call": "OarlockWorkNotRunning"})
+		time.Sleep(3 * time.Minute)
+		wantAlerts("after all deadlines", map[string]string{
+			"alarm": "OarlockAlarmsOverdue", "call": "OarlockWorkNotRunning", "message": "OarlockMessagesOverdue", "late message": "",
+		})
 	})
 }
 

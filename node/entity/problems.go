@@ -1,6 +1,7 @@
 package entity
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -24,10 +25,10 @@ const (
 )
 
 const (
-	// A handler hangs once it has run for hungAfter and for half of its time, or hungOverrun past its
-	// deadline.
-	hungAfter   = 30 * time.Second
-	hungOverrun = 5 * time.Second
+	// A handler is slow once it has run for slowHandlerAfter and for half of its time. It hangs once it
+	// has run for hungOverrun past its deadline.
+	slowHandlerAfter = 30 * time.Second
+	hungOverrun      = 5 * time.Second
 
 	maxProblems = 1000
 )
@@ -72,23 +73,47 @@ func (inv *invocation) problem(code finding.Code, what string) problem {
 	return problem{ownership: inv.t, key: inv.cell.key, what: what, code: code}
 }
 
-// watch reports a handler that hangs, until end is called.
+// watch reports a handler that is slow or hangs, until end is called.
 func (ts *problems) watch(inv *invocation) (end func()) {
+	hungCode, lateCode := codesOf(inv.work().Kind)
 	limit := min(time.Until(inv.deadline), syncx.Never/2)
-	timer := time.AfterFunc(min(limit+hungOverrun, max(hungAfter, limit/2)), func() { // Stops with the handler.
-		hung := problem{key: inv.cell.key, what: hungHandler, code: finding.EntityHung}
-		ts.note(hung, syncx.Never)
-		<-inv.done.Done()
-		ts.clear(hung)
+	untilHung := limit + hungOverrun
+	untilSlow := min(untilHung, max(slowHandlerAfter, limit/2))
+	timer := time.AfterFunc(untilSlow, func() { // Stops with the handler.
+		if untilSlow == untilHung || !ts.reportRunning(inv, finding.EntitySlow, untilHung-untilSlow) {
+			ts.reportRunning(inv, hungCode, syncx.Never)
+		}
 	})
 	return func() {
 		timer.Stop()
 		if time.Until(inv.deadline) <= 0 {
-			ts.note(inv.problem(finding.EntityHung, lateHandlers), time.Minute)
-		} else {
-			ts.clear(inv.problem(finding.EntityHung, lateHandlers))
+			ts.note(inv.problem(lateCode, lateHandlers), time.Minute)
+			return
 		}
+		ts.clear(inv.problem(finding.EntitySlow, lateHandlers))
+		ts.clear(inv.problem(finding.EntityHung, lateHandlers))
 	}
+}
+
+// codesOf returns the codes for a handler that hangs, and for handlers that keep returning late. Only calls lack other
+// alerts. An alarm or a message becomes overdue if its handler hangs, and either succeeds or is retried if it is late.
+func codesOf(kind base.WorkKind) (hung, late finding.Code) {
+	switch kind {
+	case base.WorkAlarm:
+		return finding.AlarmHung, finding.EntitySlow
+	case base.WorkMessage:
+		return finding.MessageHung, finding.EntitySlow
+	}
+	return finding.EntityHung, finding.EntityHung
+}
+
+// reportRunning reports a handler until it returns, but at most for d.
+func (ts *problems) reportRunning(inv *invocation, code finding.Code, d time.Duration) (hasReturned bool) {
+	running := problem{key: inv.cell.key, what: hungHandler, code: code}
+	ts.note(running, syncx.Never)
+	defer ts.clear(running)
+	syncx.SleepOrWake(context.Background(), inv.done.Done(), d)
+	return syncx.IsClosed(inv.done.Done())
 }
 
 // note records an occurrence of a problem, and reports a problem that has lasted. The problem ends if

@@ -17,12 +17,12 @@ type stalls struct{ place, demand, prepare, claim, formerRun, gate stall }
 
 func newStalls(s *localSet) *stalls {
 	return &stalls{
-		place:     stall{set: s, cause: "all places of MaxStarting are taken by tasks that have not started: a task must call Serve or Started"},
-		demand:    stall{set: s, cause: "they were woken, and all places of MaxOnDemand are taken: raise it, or lower IdleTimeout"},
-		prepare:   stall{set: s, cause: "Prepare has not returned"},
-		claim:     stall{set: s, cause: "this node cannot reach their shards, or the shard with the set's plan"},
-		formerRun: stall{set: s, cause: "their earlier runs have not returned, or their locks cannot be acquired"},
-		gate:      stall{set: s, cause: "tasks of another placement still run in their shard"},
+		place:     stall{set: s, code: finding.TaskStalled, cause: "all places of MaxStarting are taken by tasks that have not started: a task must call Serve or Started"},
+		demand:    stall{set: s, code: finding.TaskStalled, cause: "they were woken, and all places of MaxOnDemand are taken: raise it, or lower IdleTimeout"},
+		prepare:   stall{set: s, code: finding.TaskStalled, cause: "Prepare has not returned"},
+		claim:     stall{set: s, code: finding.TaskUnreachable, cause: "this node cannot reach their shards, or the shard with the set's plan"},
+		formerRun: stall{set: s, code: finding.TaskBlocked, cause: "their earlier runs have not returned, or their locks cannot be acquired"},
+		gate:      stall{set: s, code: finding.TaskStalled, cause: "tasks of another placement still run in their shard"},
 	}
 }
 
@@ -30,6 +30,7 @@ func newStalls(s *localSet) *stalls {
 // succeeded for stallTime. A long queue that advances is therefore no stall.
 type stall struct {
 	set   *localSet
+	code  finding.Code // depends on the alert that covers the cause
 	cause string
 
 	mu     sync.Mutex // guards the fields below
@@ -62,7 +63,7 @@ func (s *stall) begin(ctx context.Context) (end func()) {
 
 func (s *stall) resetLocked() {
 	if s.warned {
-		s.set.rt.Findings.Clear(s.owner(), finding.TaskStalled)
+		s.set.rt.Findings.Clear(s.owner(), s.code)
 	}
 	s.since, s.warned = time.Now(), false
 	if s.waits == 0 {
@@ -80,7 +81,7 @@ func (s *stall) warn() {
 	due := time.Since(s.since) >= stallTime // A reset may have come too late for the timer.
 	if due {
 		s.warned = true
-		f := s.set.finding(finding.TaskStalled, "keys of task set %q cannot start or move, because %s", s.set.name, s.cause)
+		f := s.set.finding(s.code, "keys of task set %q cannot start or move, because %s", s.set.name, s.cause)
 		s.set.rt.Findings.Set(s.owner(), f)
 	}
 	s.mu.Unlock()

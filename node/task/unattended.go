@@ -7,6 +7,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/finding"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/upper/taskstore"
 )
 
 // unattendedInterval is the time between two checks of a node that does not run a set.
@@ -38,8 +39,8 @@ func (s *localSet) isUnattended(ctx context.Context) bool {
 	return s.store.IsUnattended(ctx)
 }
 
-func (s *localSet) isPaused(ctx context.Context) bool {
+func (s *localSet) demand(ctx context.Context) taskstore.Demand {
 	ctx, cancel := context.WithTimeout(ctx, s.n.RequestTimeout())
 	defer cancel()
-	return s.store.IsPaused(ctx)
+	return s.store.Demand(ctx)
 }

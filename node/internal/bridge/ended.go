@@ -17,12 +17,22 @@ const (
 	EndedWarningTime = 5 * time.Minute
 )
 
+// WorkBegins withdraws the warning of WorkEnded, because the program has called the same work again.
+func WorkBegins(ctx context.Context, n Node, w base.Work) {
+	if !base.IsBackground(ctx) { // As in WorkEnded, the library's own calls do not count.
+		Of(n).Runtime.Findings.Clear(ownerOf(w), finding.WorkEnded)
+	}
+}
+
+func ownerOf(w base.Work) string { return string(w.Kind) + "/" + w.Name }
+
 // WorkEnded takes the result of a call that runs until ctx ends, such as Own, and returns the result for
 // the user. If ctx has ended the call, the result also matches ctx.Err. If the hand-over has ended the
 // call, WorkEnded may wait; see AwaitStopDelay.
 //
 // If ctx also has a deadline, WorkEnded warns that the work has stopped. Such a context usually belongs to
-// a start-up hook, and the go statement in that hook drops the result. The title names the work for people.
+// a start-up hook, and the go statement in that hook drops the result. But the deadline may also be intended, so
+// the warning has no alert. The title names the work for people.
 func WorkEnded(ctx context.Context, n Node, w base.Work, title string, err error) error {
 	AwaitStopDelay(ctx, n, err)
 	// If the library has made the call, the public call around it reports the end.
@@ -40,7 +50,7 @@ func WorkEnded(ctx context.Context, n Node, w base.Work, title string, err error
 	case errors.Is(ctx.Err(), context.DeadlineExceeded) && running():
 		log()
 		f := w.Finding(finding.WorkEnded, title+" has stopped at the deadline of its context")
-		rt.Findings.SetFor(EndedWarningTime, title, f.Advise("give it a context without a deadline"))
+		rt.Findings.SetFor(EndedWarningTime, ownerOf(w), f.Advise("give it a context without a deadline"))
 	case hasDeadline:
 		time.AfterFunc(CanceledTimeoutGrace, log)
 	}

@@ -18,8 +18,9 @@ type Board struct {
 
 	sources sync.Map // has a *func() []Finding as each key
 
-	mu  sync.Mutex // guards set
-	set map[slot]Finding
+	mu       sync.Mutex // guards the fields below
+	set      map[slot]Finding
+	expiries map[slot]*time.Timer // of SetFor
 }
 
 // A slot holds one finding.
@@ -39,6 +40,7 @@ func (b *Board) Set(owner string, f Finding) (changed bool) {
 	}
 	if b.set == nil {
 		b.set = map[slot]Finding{}
+		b.expiries = map[slot]*time.Timer{}
 	}
 	b.set[at] = f
 	b.Changed.Notify()
@@ -47,11 +49,15 @@ func (b *Board) Set(owner string, f Finding) (changed bool) {
 
 // SetFor is Set for an event, whose finding ends by itself after d. A repetition does not extend that time.
 func (b *Board) SetFor(d time.Duration, owner string, f Finding) (changed bool) {
-	changed = b.Set(owner, f)
-	if changed {
-		time.AfterFunc(d, func() { b.Clear(owner, f.Code) })
+	if !b.Set(owner, f) {
+		return false
 	}
-	return changed
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if at := (slot{f.Code, owner}); b.expiries[at] == nil {
+		b.expiries[at] = time.AfterFunc(d, func() { b.Clear(owner, f.Code) })
+	}
+	return true
 }
 
 // Clear ends a finding of Set, if there is one.
@@ -59,6 +65,10 @@ func (b *Board) Clear(owner string, code Code) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	at := slot{code, owner}
+	if expiry := b.expiries[at]; expiry != nil { // The timer would end the next finding in this slot too early.
+		expiry.Stop()
+		delete(b.expiries, at)
+	}
 	if _, isSet := b.set[at]; isSet {
 		delete(b.set, at)
 		b.Changed.Notify()

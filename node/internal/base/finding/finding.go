@@ -68,9 +68,19 @@ func Limit(all []Finding, what string) (kept []Finding) {
 		}
 		kept = append(kept, all[:min(end, MaxListed)]...)
 		if more := end - MaxListed; more > 0 {
-			kept = append(kept, Finding{Code: first.Code, Kind: first.Kind, Text: fmt.Sprintf("%d more %s", more, what)})
+			name := sharedName(all[MaxListed:end])
+			kept = append(kept, Finding{Code: first.Code, Kind: first.Kind, Name: name, Text: fmt.Sprintf("%d more %s", more, what)})
 		}
 		all = all[end:]
 	}
 	return kept
+}
+
+// sharedName returns the name that all findings have, or "". An alert fires once for each name.
+func sharedName(all []Finding) string {
+	name := all[0].Name
+	if slices.ContainsFunc(all, func(f Finding) bool { return f.Name != name }) {
+		return ""
+	}
+	return name
 }

@@ -2,6 +2,7 @@ package finding
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,6 +22,41 @@ func TestLimit(t *testing.T) {
 	if diff := cmp.Diff(want, Limit(all, "faults")); diff != "" {
 		t.Error(diff)
 	}
+}
+
+// The finding that counts the rest has their name, so that it raises no alert of its own.
+func TestLimit_Name(t *testing.T) {
+	for _, tt := range []struct {
+		dropped []string
+		want    string
+	}{
+		{[]string{"accounts"}, "accounts"},
+		{[]string{"carts", "carts"}, "carts"},
+		{[]string{"accounts", "carts"}, ""},
+	} {
+		var all []Finding
+		for i, name := range append(slices.Repeat([]string{"accounts"}, MaxListed), tt.dropped...) {
+			all = append(all, Finding{Code: EntityHung, Kind: "entity", Name: name, Text: fmt.Sprint(i)})
+		}
+		if got := Limit(all, "faults")[MaxListed]; got.Kind != "entity" || got.Name != tt.want {
+			t.Errorf("%q: got the kind %q and the name %q, want entity and %q", tt.dropped, got.Kind, got.Name, tt.want)
+		}
+	}
+}
+
+// An event that recurs after Clear gets its whole time.
+func TestBoard_SetForAfterClear(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b Board
+		for range 2 {
+			b.Clear("a", WorkEnded)
+			b.SetFor(time.Minute, "a", New(WorkEnded, "event"))
+			time.Sleep(40 * time.Second)
+		}
+		if got := b.List(); len(got) != 1 {
+			t.Errorf("got %v after 40 s, want the event", got)
+		}
+	})
 }
 
 // A finding belongs to its code and its owner, and each change is announced.

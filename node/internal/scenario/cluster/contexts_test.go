@@ -279,6 +279,17 @@ func TestWarnings_WorkEndsWithDeadline(t *testing.T) {
 				if got := log.Count("work has stopped"); got > len(work) {
 					t.Errorf("got %d lines for %d calls:\n%s", got, len(work), log.String())
 				}
+				if !tc.wantHealth {
+					return
+				}
+				again, stop := context.WithCancel(t.Context())
+				wait = work.start(again)
+				time.Sleep(time.Second)
+				if got := harness.Warnings(t, n); strings.Contains(got, "has stopped") {
+					t.Errorf("got the warnings %q, although the work runs again", got)
+				}
+				stop()
+				wait()
 			})
 		})
 	}

@@ -4,6 +4,7 @@ package functions_test
 
 import (
 	"cmp"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -49,7 +50,7 @@ func (tl tool) isReportedBy(f node.Finding) bool {
 	return f.Alert != "" && strings.Contains(f.Text, `"`+tl.name)
 }
 
-// If a release no longer runs some work, the condition of an alert holds.
+// If a release no longer runs some work, the condition of its alert holds, and of no other alert.
 func TestTools_MissingWorkRaisesAnAlert(t *testing.T) {
 	withFleet(t, 2, failing, func(f *fleet) { // The bad key leaves a message undelivered.
 		known := slices.DeleteFunc(tools(), func(tl tool) bool { return tl.alert == "" })
@@ -57,7 +58,7 @@ func TestTools_MissingWorkRaisesAnAlert(t *testing.T) {
 		f.wantServedEvery("at first", onTime)
 		alerts := scrape(f.t, f.Nodes())
 		for _, tl := range known {
-			if alerts(tl) {
+			if tl.hasAlertIn(alerts) {
 				f.t.Errorf("%s: the condition of %s holds while the work runs", tl.name, tl.alert)
 			}
 		}
@@ -70,8 +71,24 @@ func TestTools_MissingWorkRaisesAnAlert(t *testing.T) {
 				tl.leftover(f.t.Context(), n, tl.name, i)
 			}
 		}
-		f.awaitEach("the condition of its alert", known, time.Minute, func() func(tool) bool { return scrape(f.t, f.Nodes()) })
+		f.awaitEach("the condition of its alert", slices.Clone(known), time.Minute, func() func(tool) bool {
+			alerts = scrape(f.t, f.Nodes())
+			return func(tl tool) bool { return tl.hasAlertIn(alerts) }
+		})
+		for _, tl := range known {
+			got := slices.DeleteFunc(alerts(tl), func(a alert) bool { return a.name == tl.alertOfHelper })
+			if len(got) != 1 || got[0].name != tl.alert {
+				f.t.Errorf("%s: got the alerts %v, want only %s", tl.name, got, tl.alert)
+			}
+		}
 	})
+}
+
+// An alert is one page. OarlockWorkNotRunning fires once for each code.
+type alert struct{ name, code string }
+
+func (tl tool) hasAlertIn(alerts func(tool) []alert) bool {
+	return slices.ContainsFunc(alerts(tl), func(a alert) bool { return a.name == tl.alert })
 }
 
 // A series is one gauge of one node.
@@ -81,8 +98,8 @@ type series struct {
 	value  float64
 }
 
-// scrape reads the metrics of the nodes. Its result reports whether they meet the condition of a tool's alert.
-func scrape(t *testing.T, nodes []*node.Node) func(tool) bool {
+// scrape reads the metrics of the nodes. Its result returns the alerts about a tool's work whose conditions hold.
+func scrape(t *testing.T, nodes []*node.Node) func(tool) []alert {
 	var all []series
 	for _, n := range nodes {
 		collector := metrics.New(n, nil)
@@ -99,9 +116,23 @@ func scrape(t *testing.T, nodes []*node.Node) func(tool) bool {
 		}
 		collector.Close()
 	}
-	return func(tl tool) bool {
-		r := readRule(t, tl.alert)
-		return slices.ContainsFunc(all, func(s series) bool { return r.holdsFor(s) && s.covers(tl) })
+	rules := map[string]rule{}
+	for _, name := range []string{
+		"OarlockWorkNotRunning", "OarlockWorkFailing", "OarlockShardsUnattended", "OarlockLoopLate",
+		"OarlockCronOverdue", "OarlockAlarmsOverdue", "OarlockMessagesOverdue",
+	} {
+		rules[name] = readRule(t, name)
+	}
+	return func(tl tool) []alert {
+		raised := map[alert]bool{}
+		for name, r := range rules {
+			for _, s := range all {
+				if r.holdsFor(s) && s.covers(tl) {
+					raised[alert{name, s.labels["code"]}] = true
+				}
+			}
+		}
+		return slices.Collect(maps.Keys(raised))
 	}
 }
 

@@ -47,6 +47,8 @@ type tool struct {
 	leftover func(ctx context.Context, n *node.Node, name string, i int)
 	// Either alert then fires, or whyNoAlert says why the cluster cannot miss the work.
 	alert, whyNoAlert string
+	// alertOfHelper fires too, because the tool uses further work, which the release also lacks.
+	alertOfHelper string
 }
 
 func tools() []tool {
@@ -56,8 +58,9 @@ func tools() []tool {
 		{name: "poll", kind: base.WorkLoop, keys: customers, run: serveLoopWithEvery, whyNoAlert: "a loop with Every owes no rounds"},
 		{name: "batch", kind: base.WorkLoop, keys: customers, run: serveBatches, alert: "OarlockLoopLate"},
 		{name: "task", kind: base.WorkTask, keys: customers, run: serveTasks, untimed: true, leftover: openTasks, alert: notRunning},
+		{name: "queue", kind: base.WorkTask, keys: customers, run: serveTasksInPool, untimed: true, leftover: openTasksInPool, alert: notRunning},
 		{name: "alarm", kind: base.WorkAlarm, keys: customers, run: serveAlarms, alert: "OarlockAlarmsOverdue"},
-		{name: "message", kind: base.WorkMessage, keys: customers, run: serveMessages, alert: "OarlockMessagesOverdue"},
+		{name: "message", kind: base.WorkMessage, keys: customers, run: serveMessages, alert: "OarlockMessagesOverdue", alertOfHelper: "OarlockAlarmsOverdue"},
 		{name: "cron", kind: base.WorkCron, keys: units, run: serveSchedules, alert: "OarlockCronOverdue"},
 		{name: "own", kind: base.WorkOwn, keys: units, run: serveShards, untimed: true, leftover: ownByRole, alert: notRunning},
 		{name: "pool", kind: base.WorkPool, keys: units, run: servePartitions, untimed: true, leftover: openPool, alert: notRunning},
@@ -145,7 +148,19 @@ func serveBatches(ctx context.Context, n *node.Node, name string, serve serveFun
 }
 
 func serveTasks(ctx context.Context, n *node.Node, name string, serve serveFunc) error {
-	set := must(task.Open[int](ctx, n, name, nil))
+	return runSet(ctx, must(task.Open[int](ctx, n, name, nil)), serve)
+}
+
+func serveTasksInPool(ctx context.Context, n *node.Node, name string, serve serveFunc) error {
+	return runSet(ctx, openSetInPool(ctx, n, name), serve)
+}
+
+// openSetInPool gives the pool the name of the set, so that an alert about the pool counts for the tool.
+func openSetInPool(ctx context.Context, n *node.Node, name string) *task.Set[int] {
+	return must(task.Open[int](ctx, n, name, &task.Options{Pool: must(pool.Open(ctx, n, name, units))}))
+}
+
+func runSet(ctx context.Context, set *task.Set[int], serve serveFunc) error {
 	for _, key := range keysUpTo(customers) {
 		must(0, set.Put(ctx, key, 1))
 	}
@@ -155,6 +170,10 @@ func serveTasks(ctx context.Context, n *node.Node, name string, serve serveFunc)
 // openTasks stands for a program that still writes to the set.
 func openTasks(ctx context.Context, n *node.Node, name string, _ int) {
 	must(task.Open[int](ctx, n, name, nil))
+}
+
+func openTasksInPool(ctx context.Context, n *node.Node, name string, _ int) {
+	openSetInPool(ctx, n, name)
 }
 
 // serveEntities serves a kind whose given keys have an alarm in every period.

@@ -4,6 +4,7 @@ package locks_test
 
 import (
 	"context"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -64,6 +65,37 @@ func TestNode_Health_Deadlock(t *testing.T) {
 			if !strings.Contains(got, want) {
 				t.Errorf("got the warnings %q, want %q", got, want)
 			}
+		}
+	})
+}
+
+// A long wait for a lock without a holder has the alert for work that does not run, because no holder can raise one.
+func TestNode_Health_AlertOfLockWait(t *testing.T) {
+	harness.Run(t, 2, &nodetest.Options{NoReplicas: 1, Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		ctx, s := t.Context(), c.Node(0).ShardAt(1)
+		harness.MustLock(t, s, "held")
+		_, err := c.Node(1).ShardAt(1).Lock(ctx, "delayed", &node.LockOptions{Grace: time.Hour})
+		harness.WantErr(t, "Lock", err, nil)
+		c.Kill(1)
+		time.Sleep(time.Minute)
+		want := map[string]string{"held": "OarlockLockHeldTooLong", "delayed": "OarlockWorkNotRunning"}
+		for name := range want {
+			// Stops with the test.
+			go s.Lead(ctx, name, func(ctx context.Context, _ *node.Leadership) error {
+				_, err := s.Lock(ctx, name, nil)
+				return err
+			})
+		}
+		time.Sleep(330 * time.Second)
+		h, err := c.Node(0).Health(ctx)
+		got := map[string]string{}
+		for _, f := range h.Findings {
+			if f.Key != "" {
+				got[f.Key] = f.Alert
+			}
+		}
+		if err != nil || !maps.Equal(got, want) {
+			t.Errorf("got the alerts %v and %v, want %v", got, err, want)
 		}
 	})
 }
