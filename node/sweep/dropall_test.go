@@ -46,7 +46,7 @@ func TestDropAll_SparesWaitingKeys(t *testing.T) {
 		}
 		t.Run(title, func(t *testing.T) {
 			withFleet(t, s, func(t *testing.T, f *fleet) {
-				sleepUntil(2*night + 3*time.Second)
+				sleepUntil(2*night + 2*time.Second) // The first calls are still in Wait.
 				f.command(sweep.Pause, nil)
 				time.Sleep(15 * time.Second)
 				if got := f.summary(); got.Failing != 1 || got.Owing < 2 {
