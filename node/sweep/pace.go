@@ -97,11 +97,16 @@ func (p *pace) isSlowed() bool {
 	return p.streak > 0 && max(p.streak, p.node.streak.Load()) >= loops.Tolerance
 }
 
-// joinsHalves reports whether the next call may join the batches that Later has split. A key that is not ready makes about
-// every second call fail. A long run of equal results points to a quota or an outage instead, which small batches would
-// only prolong. In a run of failures, every second call is still small, or a run that such keys have caused would never end.
-func (p *pace) joinsHalves() bool {
-	return p.node.successes.Load() >= loops.Tolerance || p.streak >= loops.Tolerance && p.retries%2 == 0
+// joinLimit returns how many keys may share the next call although Later has split their batches. After a quota or an outage,
+// small batches would only prolong the round, so the limit doubles with each success in a row. One success says nothing,
+// because one half of each split batch succeeds anyway. In a streak of failures, every second call is whole. The other calls
+// are still small, or a streak that unready keys have caused would never end.
+func (p *pace) joinLimit() int {
+	if p.streak >= loops.Tolerance && p.retries%2 == 0 {
+		return p.maxWidth
+	}
+	const maxDoublings = 30 // prevents an overflow
+	return 1 << min(max(p.node.successes.Load()-1, 0), maxDoublings)
 }
 
 // ask asks the node for one call.

@@ -135,12 +135,12 @@ func (q *queue) nextLane(from lane) (next lane, ok bool) {
 }
 
 // first returns up to limit keys from the front of a lane that may share a call, and the round of that call.
-// joinsHalves makes it ignore how Later has split the keys.
-func (q *queue) first(l lane, limit int, joinsHalves bool) (keys []string, round int64) {
+// Up to joinLimit keys may share the call even if Later has split them.
+func (q *queue) first(l lane, limit, joinLimit int) (keys []string, round int64) {
 	for e := q.due[l].Front(); e != nil; e = e.Next() {
 		d := e.Value.(*debtor)
-		if t := d.trouble; t != nil && t.maxBatch > 0 && !joinsHalves {
-			limit = min(limit, t.maxBatch)
+		if t := d.trouble; t != nil && t.maxBatch > 0 {
+			limit = min(limit, max(t.maxBatch, joinLimit))
 		}
 		if len(keys) >= limit || len(keys) > 0 && d.round() != round {
 			break
