@@ -85,7 +85,7 @@ func routes() []route {
 		{post, "retry-loop-key", PermOperate, "name key key_id", true, done((*call).retryLoopKey)},
 		{post, "redo-loop-keys", PermOperate, "name key key_id round", true, done((*call).redoLoopKeys)},
 		{post, "drop-loop-debts", PermOperate, "name key key_id through", true, done((*call).dropLoopDebts)},
-		{post, "drop-all-loop-debts", PermOperate, "name through", false, done((*call).dropAllLoopDebts)},
+		{post, "drop-all-loop-debts", PermOperate, "name through " + spareWaitingParam, false, done((*call).dropAllLoopDebts)},
 		{post, "delete-loop", PermOperate, "name", false, done((*call).deleteLoop)},
 		{post, "discard-message", PermOperate, "kind key id", false, done((*call).discardMessage)},
 		{post, "discard-messages", PermOperate, "kind key to_kind to_key", false, answer((*call).discardMessages)},
