@@ -19,7 +19,7 @@ const (
 	repeatsAdvice  = "it must return the keys that follow its argument after, in a fixed order"
 )
 
-var errIgnoresAfter = errors.New(repeatsWarning + ": " + repeatsAdvice)
+var errIgnoresAfter = errors.New(repeatsWarning + ": " + repeatsAdvice) //nolint:staticcheck // Page is a name.
 
 // A query asks for the page that follows after.
 type query struct {
