@@ -2,8 +2,9 @@
 
 // Wake compares task.Set.Wake with river, as two ways from a row in PostgreSQL to its handler.
 //
-//	mkdir /tmp/pg && ../../examples/outbox/postgres.sh /tmp/pg -c fsync=on &
-//	go run ./wake -database 'host=/tmp/pg user=postgres'
+//	dir=$(mktemp -d)
+//	../../examples/outbox/postgres.sh "$dir" -c fsync=on &
+//	go run ./wake -database "host=$dir user=postgres"
 //
 // Each system has three processes, which both commit and handle events. Every event has its own transaction,
 // and the handlers do nothing. The program replaces all schemas whose names begin with "wake_bench_".
